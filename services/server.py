@@ -19,6 +19,7 @@ from dispatcher.log.sql import DATABASE_ERRORS
 from dispatcher.log.store import list_market_ids, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import access_service_pb2 as access_pb
+from services.backups.schedule import BackupSchedule
 from services.calls.bus import MemoryBus
 from services.calls.call import Call
 from services.calls.caller import EDGE
@@ -103,6 +104,7 @@ class Server:
 
         self._cleanup = AsyncExitStack()
         self._prometheus: EmbeddedPrometheus | None = None
+        self._backups: BackupSchedule | None = None
 
     async def run(self) -> None:
         """Serve until SIGTERM or SIGINT, then drain. While the market is loading, stop at once.
@@ -132,11 +134,17 @@ class Server:
 
         dsn = self._settings.database_url or self._start_postgres()
         try:
+            registry = make_process_registry()
+            if self._settings.backups:
+                self._backups = BackupSchedule(self._settings.backups, self._settings, dsn, registry)
+                if not await run_unless_stopped(stop, self._backups.back_up_before_upgrade()):
+                    return
+
             database = Connector(dsn)
             pool = await open_pool(database, POOL_SIZE)
             try:
-                registry = make_process_registry()
-                markets = Markets(self._settings, configs, pool, dsn, registry)
+                backups = self._backups.status if self._backups else None
+                markets = Markets(self._settings, configs, pool, dsn, registry, backups=backups)
                 if self._postgres is None:
                     markets.supervision.start(database.watch())
                 try:
@@ -186,6 +194,9 @@ class Server:
             await _invite_first_operator(settings, supervisor, edge) for supervisor in markets.supervisors.values()
         ]
         _announce(settings, ports, [*markets.supervisors], [link for link in links if link])
+
+        if self._backups is not None:
+            markets.supervision.start(self._backups.keep_backing_up())
 
         all_lost.add_done_callback(lambda _lost: stop.set())
         await stop.wait()

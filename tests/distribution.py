@@ -34,6 +34,7 @@ UNITS = {
     "tests/system/faults/test_clock.py": 15,
     "tests/system/cluster/test_damaged_market.py": 15,
     "tests/system/programs/test_new_market.py": 15,
+    "tests/system/server/test_backup.py": 30,
     "tests/system/server/test_limits.py": 12,
     "tests/system/server/test_http_limits.py": 8,
     "tests/system/server/test_upgrade.py": 8,
@@ -56,6 +57,7 @@ UNITS = {
     "tests/system/research/test_running.py": 7,
     # The tests of make test. Modules of a folder share logs, tables or the parsed source files.
     "tests/examples/test_studies.py": 10,
+    "tests/services/backups/test_backups.py": 10,
     "tests/load_tests/simulation/test_reactions.py": 25,
     "tests/load_tests/simulation/": 40,
     "tests/load_tests/experiments/": 15,

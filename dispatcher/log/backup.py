@@ -1,32 +1,25 @@
-"""Backups: a folder of log files, each with the events since the previous one.
+"""Read a backup of version 0.3.0: a folder of log files, each with the events since the previous one.
 
-``main-000000000001-000000050000.log.gz`` holds events 1 to 50,000 of the market ``main``. A backup needs nothing else:
-state, SQL projections, statements and measures are rebuilt from the log.
-
-An erasure or the rounding of old positions rewrites the log, so new events may no longer continue the earlier files.
-The next file then holds the whole log. It replaces the earlier files: readers ignore them, and they stay until somebody
-asks to delete them.
+``main-000000000001-000000050000.log.gz`` holds events 1 to 50,000 of the market ``main``. A later file that begins with
+event 1 replaces the earlier ones.
 """
 
 from __future__ import annotations
 
-import fcntl
-import os
 import re
-from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
 from dataclasses import dataclass
 from operator import attrgetter
 from pathlib import Path
 
-from dispatcher.log.files import LogFileError, damaged_file_error, open_log, read_last_event, read_log_part, write_event
+from dispatcher.log.files import damaged_file_error, read_log_part
 from gig.v1 import events_pb2 as events_pb
 
 _NAME = re.compile(r"(?P<market>[A-Za-z0-9._-]{1,64})-(?P<first>[0-9]{12})-(?P<last>[0-9]{12})\.log\.gz")
 
 
 class BackupError(ValueError):
-    """A folder is not a complete backup. The message names the file and the error."""
+    """A backup cannot be written or restored. The message says why, and what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,8 +59,7 @@ def find_parts(folder: Path, market_id: str = "", until: int | None = None) -> l
         if part.first != last + 1 or part.last < part.first:
             raise BackupError(
                 f"{part.path} begins with event {part.first}, but the previous file ends with event {last}. "
-                "Put the missing file back. Without it, back up into a new folder, and restore only the earlier "
-                "events, with --until"
+                "Put the missing file back. Without it, restore only the earlier events, with --until"
             )
         last = part.last
 
@@ -86,86 +78,6 @@ def _list_files(folder: Path, market_id: str) -> list[Part]:
     return parts
 
 
-def find_replaced(folder: Path, market_id: str) -> list[Part]:
-    """Return the files that a later one replaces."""
-    # In this order, so that a file that another process adds meanwhile does not count.
-    files = _list_files(folder, market_id)
-    current_parts = find_parts(folder, market_id)
-    return [part for part in files if part not in current_parts]
-
-
-def delete_replaced(folder: Path, market_id: str) -> None:
-    """Delete the files that a later one replaces."""
-    for part in find_replaced(folder, market_id):
-        part.path.unlink(missing_ok=True)
-    _sync(folder)
-
-
-def check_last_event(part: Part) -> events_pb.Event:
-    """Return the last event of a file. Raise LogFileError if the file is damaged or does not match its name."""
-    remedy = "Replace this file with a good copy, or back up into a new folder"
-    try:
-        event = read_last_event(part.path)
-    except LogFileError as error:
-        raise LogFileError(f"{error}. {remedy}") from error
-
-    if event.sequence != part.last:
-        raise LogFileError(f"{part.path}: ends with event {event.sequence}, not {part.last}. {remedy}")
-    return event
-
-
-@contextmanager
-def lock_backup(folder: Path, market_id: str) -> Iterator[None]:
-    """Let only one process at a time add to a market's backup. Create the folder if necessary. Raise BackupError."""
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / f".{market_id}.lock").open("w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as error:
-            text = f"another process is writing a backup of market {market_id!r} to {folder}: wait until it has ended"
-            raise BackupError(text) from error
-        yield
-
-
-async def write_part(
-    folder: Path, market_id: str, after: int, events: AsyncIterator[events_pb.Event], progress: Callable[[int], None]
-) -> Part | None:
-    """Write the next file of a backup. Call it while you hold the backup's lock.
-
-    The file gets its final name once it is complete and on disk.
-
-    Args:
-        folder: The folder of the backup.
-        market_id: The market.
-        after: The last event of the previous file.
-        events: The events after it.
-        progress: Called with each sequence.
-
-    Returns:
-        The file, or None without events.
-    """
-    unfinished = folder / f".{market_id}.unfinished.gz"
-    unfinished.unlink(missing_ok=True)
-    unfinished.touch(0o600)  # it holds personal data and the market's secret
-
-    last = after
-    with open_log(unfinished, "wb") as file:
-        async for event in events:
-            write_event(file, event)
-            last = event.sequence
-            progress(last)
-    _sync(unfinished)
-
-    if last == after:
-        unfinished.unlink()
-        return None
-
-    part = Part(folder / f"{market_id}-{after + 1:012d}-{last:012d}.log.gz", market_id, after + 1, last)
-    unfinished.rename(part.path)
-    _sync(folder)
-    return part
-
-
 def read_parts(parts: list[Part]) -> Iterator[events_pb.Event]:
     """Yield all events of a backup. Raise LogFileError for a damaged file, or one that does not match its name."""
     for part in parts:
@@ -175,11 +87,3 @@ def read_parts(parts: list[Part]) -> Iterator[events_pb.Event]:
             yield event
         if sequence != part.last:
             raise damaged_file_error(part.path, part.first - 1, f"ends with event {sequence}, not {part.last}")
-
-
-def _sync(path: Path) -> None:
-    handle = os.open(path, os.O_RDONLY)
-    try:
-        os.fsync(handle)
-    finally:
-        os.close(handle)

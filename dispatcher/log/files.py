@@ -9,7 +9,6 @@ import gzip
 import os
 import traceback
 import zlib
-from collections import deque
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, cast
@@ -222,16 +221,6 @@ def _has_reserved_field(record: Message) -> bool:
             return True
 
     return any(_has_reserved_field(part) for part in iter_submessages(record))
-
-
-def read_last_event(path: Path) -> events_pb.Event:
-    """Return the last event of a file. Parses no other event. Raises LogFileError for a damaged file."""
-    with open_log(path, "rb") as file:
-        try:
-            last = deque(_read_bodies(file), maxlen=1)
-            return events_pb.Event.FromString(b"".join(last))
-        except DAMAGE_ERRORS as error:
-            raise LogFileError(f"{path}: damaged: {error}") from error
 
 
 def _read_varint(data: bytes, offset: int) -> tuple[int, int]:

@@ -248,6 +248,8 @@ class LogStore(LogReader):
         self.last_sequence = 0
         # True during ``acquire``, when the epoch in the database can be ahead of this one.
         self.acquiring = False
+        # Whether the log ended with the last event of a restored backup when this process acquired it.
+        self.is_restored = False
 
     async def acquire(self) -> None:
         """Become the only writer: appends of the previous one are refused from now on. Raise RestoreUnfinished."""
@@ -269,6 +271,7 @@ class LogStore(LogReader):
                 row = await fetch_only_row(connection, "acquire", self.market_id, self.known.epoch)
             self.epoch = row["epoch"]
             self.last_sequence = row["last_sequence"]
+            self.is_restored = row["restored_sequence"] == self.last_sequence
         finally:
             self.acquiring = False
 
@@ -279,8 +282,8 @@ class LogStore(LogReader):
         has other events.
         """
         async with self.pool.acquire() as connection, transaction(connection):
-            if await connection.fetchval(query("discard_restore"), self.market_id):
-                await connection.execute(query("reset_tables"), self.market_id)
+            if await connection.fetchval(query("discard_restore"), self.market_id, timeout=MIGRATION_LIMIT_S):
+                await connection.execute(query("reset_tables"), self.market_id, timeout=MIGRATION_LIMIT_S)
 
         if await self.length():
             text = f"market {self.market_id!r} already has events: restore into an empty database"

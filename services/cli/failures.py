@@ -50,6 +50,7 @@ def _explain_error(error: Exception) -> tuple[str, int] | None:
     from services.edge.auth.keys import KeysError
     from services.feed.streams import FeedError
     from services.local.postgres import EmbeddedPostgresError
+    from services.local.postgres_programs import ProgramsMissing
     from services.runtime.metrics import PortTaken
     from services.runtime.nats import NatsError
     from services.runtime.settings import SettingsError
@@ -66,6 +67,7 @@ def _explain_error(error: Exception) -> tuple[str, int] | None:
         NatsError,
         PluginError,
         PortTaken,
+        ProgramsMissing,
         RoadsError,
     )
     if isinstance(error, failures):

@@ -70,7 +70,7 @@ COMMANDS = {
     "contract": ("services.cli.data.contract:contract_app", "Export the API's definition for other languages."),
     "config": ("services.cli.server.serve:config", "Show the settings of `gig serve` and where each comes from."),
     "backup": ("services.cli.server.backup:backup", "Back up a market, also while it runs."),
-    "restore": ("services.cli.server.backup:restore", "Restore a market from a backup, up to any event."),
+    "restore": ("services.cli.server.backup:restore", "Restore a market from a backup, in an empty folder."),
     "postgres": ("services.cli.server.postgres:postgres_app", "Install or find the PostgreSQL of `gig serve`."),
     "nats": ("services.cli.server.nats:nats_app", "Install or find the NATS server that clusters use."),
     "measures": ("services.cli.data.measures:measures", "Show how a market treats and pays its couriers."),

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from datetime import UTC, tzinfo
 from pathlib import Path
 
@@ -12,6 +12,7 @@ import asyncpg
 from dispatcher.core.errors import DispatchError
 from dispatcher.log.ack_log import Ack
 from dispatcher.log.files import read_log, replay_error
+from dispatcher.log.pay_tables import PayTableCheck, check_pay_tables
 from dispatcher.log.store import LogReader, LogStore, list_market_ids, open_pool
 from dispatcher.log.verification import LogVerifier, verify_log
 from dispatcher.policy.defaults import time_zone_after
@@ -26,23 +27,43 @@ CONNECT_TIMEOUT_S = 10.0
 Read = Callable[[LogReader], AsyncIterator[events_pb.Event]]
 
 
+@contextmanager
+def run_database(dsn: str, settings: Settings) -> Iterator[str]:
+    """Yield ``dsn``, or else the URL of an embedded database that runs for this command only."""
+    if dsn:
+        yield dsn
+        return
+
+    postgres = EmbeddedPostgres(settings.data_dir, settings.postgres_bin)
+    postgres.start()
+    try:
+        yield postgres.dsn
+    finally:
+        postgres.stop()
+
+
 @asynccontextmanager
 async def open_database(dsn: str, settings: Settings, size: int) -> AsyncIterator[asyncpg.Pool]:
-    """Connect to the database ``dsn``, or else to an embedded one that runs for this command only."""
-    postgres = None if dsn else EmbeddedPostgres(settings.data_dir, settings.postgres_bin)
-    if postgres is not None:
-        postgres.start()
-        dsn = postgres.dsn
-
-    try:
-        pool = await open_pool(dsn, size)
+    """Connect to the database of ``run_database``, and migrate it."""
+    with run_database(dsn, settings) as url:
+        pool = await open_pool(url, size)
         try:
             yield pool
         finally:
             await pool.close()
-    finally:
-        if postgres is not None:
-            postgres.stop()
+
+
+async def find_stored_database(settings: Settings) -> str:
+    """Return the URL of the server's database, or an empty string for an embedded one that does not run.
+
+    Raises EmbeddedPostgresError if there is no database.
+    """
+    dsn = settings.database_url or await find_running_database(settings.data_dir / "database.url")
+    if not dsn and not (settings.data_dir / "postgres").exists():
+        raise EmbeddedPostgresError(
+            f"there is no log in {settings.data_dir}: set --data-dir to the server's, or set --database-url"
+        )
+    return dsn
 
 
 @asynccontextmanager
@@ -56,13 +77,7 @@ async def open_stored_log(settings: Settings, size: int = 1) -> AsyncIterator[Lo
         SettingsError: The settings name several markets.
     """
     market_id = settings.only_market
-    dsn = settings.database_url or await find_running_database(settings.data_dir / "database.url")
-    if not dsn and not (settings.data_dir / "postgres").exists():
-        raise EmbeddedPostgresError(
-            f"there is no log in {settings.data_dir}: set --data-dir to the server's, or set --database-url"
-        )
-
-    async with open_database(dsn, settings, size) as pool:
+    async with open_database(await find_stored_database(settings), settings, size) as pool:
         yield LogStore(pool, market_id)
 
 
@@ -94,6 +109,23 @@ async def verify_stored(settings: Settings, acknowledged: Iterable[Ack]) -> LogV
     """Check the market's whole log, and compare it with the acknowledgements that clients received."""
     async with open_log_as_of_now(settings) as log:
         return await verify_log(log.read(), acknowledged)
+
+
+async def check_stored_log(
+    store: LogStore, verifier: LogVerifier, on_event: Callable[[events_pb.Event], object] = lambda _event: None
+) -> PayTableCheck:
+    """Check a market's log with ``verifier``, and its pay tables in the same pass. Return the check of the tables."""
+    async with check_pay_tables(store) as tables:
+        with show_progress("checking", await fetch_log_length(tables.log)) as report:
+            async for event in tables.log.read():
+                on_event(event)
+                verifier.check(event)
+                await tables.add(event)
+                report(event.sequence)
+        await tables.finish()
+
+    verifier.finish()
+    return tables
 
 
 async def fetch_log_length(log: LogReader) -> int:

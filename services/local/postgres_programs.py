@@ -7,6 +7,7 @@ import re
 import shutil
 import subprocess
 from collections.abc import Iterator, Mapping
+from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
@@ -54,27 +55,48 @@ def find_programs(required_version: str | None, only_folder: Path | None, popen_
     raise ProgramsMissing(f"PostgreSQL {requirement} was not found (found: {other_versions})")
 
 
+def find_client_programs(min_version: int, first_folder: Path | None) -> tuple[Path, int]:
+    """Return a folder with `pg_dump`, `pg_restore` and `psql`, and their major version.
+
+    It is the oldest version that is new enough, because more servers can load its dumps.
+
+    Raises:
+        ProgramsMissing: This machine has only older versions, or none.
+    """
+    folders = [*filter(None, [first_folder]), *_find_candidates("pg_dump")]
+    versions = {folder: int(_read_major_version(folder, {}, ("pg_dump", "psql")) or 0) for folder in folders}
+    suitable = [(folder, version) for folder, version in versions.items() if version >= min_version]
+    if not suitable:
+        raise ProgramsMissing(
+            f"pg_dump and psql of PostgreSQL {min_version} or newer were not found: run `gig postgres install "
+            f"{min_version}`, or install your system's package"
+        )
+    return min(suitable, key=itemgetter(1))
+
+
 def _describe_user(popen_kwargs: Mapping[str, Any]) -> str:
     """Return the name of the user who will run the programs."""
     return f"the user {pwd.getpwuid(popen_kwargs['user']).pw_name}" if popen_kwargs else "this user"
 
 
-def _find_candidates() -> Iterator[Path]:
+def _find_candidates(name: str = "postgres") -> Iterator[Path]:
     """Yield the folders that may hold the programs, in the order of preference."""
     yield from list_newest_first(INSTALLED, "bin")
-    if program := shutil.which("postgres"):
+    if program := shutil.which(name):
         yield Path(program).resolve().parent
     yield from list_newest_first(SYSTEM, "bin")
 
 
-def _read_major_version(folder: Path, popen_kwargs: Mapping[str, Any]) -> str | None:
-    """Return the major version of the programs in a folder, or None if the user cannot run them."""
+def _read_major_version(
+    folder: Path, popen_kwargs: Mapping[str, Any], names: tuple[str, str] = ("postgres", "initdb")
+) -> str | None:
+    """Return the major version of two programs in a folder, or None if the user cannot run them."""
     try:
         result = subprocess.run(
-            [folder / "postgres", "--version"], capture_output=True, text=True, check=False, **popen_kwargs
+            [folder / names[0], "--version"], capture_output=True, text=True, check=False, **popen_kwargs
         )
     except OSError:
         return None
 
     match = re.search(r"\(PostgreSQL\) (\d+)", result.stdout)
-    return match[1] if match and (folder / "initdb").exists() else None
+    return match[1] if match and (folder / names[1]).exists() else None

@@ -177,6 +177,22 @@ class PrometheusStatus:
     reason: NoPrometheus = NoPrometheus.NOT_CONFIGURED
 
 
+# --- Backups
+
+
+@dataclass(slots=True)
+class BackupStatus:
+    """How the backups of a server go. It changes while the server runs.
+
+    Attributes:
+        newest_s: The Unix time of the newest backup; 0 if there is none.
+        failure: Why the last attempt has failed; empty if it has not.
+    """
+
+    newest_s: float = 0.0
+    failure: str = ""
+
+
 # --- The HTTP port
 
 

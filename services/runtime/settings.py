@@ -323,6 +323,11 @@ class Settings(BaseSettings):
     data_dir: Annotated[Path, AfterValidator(Path.expanduser)] = Field(
         default_factory=default_data_dir, description="Folder of the embedded PostgreSQL and the development key."
     )
+    backups: Path | None = Field(
+        None,
+        description="Folder for backups, best on another disk. The server makes one each hour and before an upgrade, "
+        "and deletes them after 30 days. Without it, the server makes none.",
+    )
     postgres_bin: Path | None = Field(
         None,
         description="Folder with the programs of PostgreSQL 15 or newer for the embedded PostgreSQL. Without it, the "
@@ -530,6 +535,12 @@ class Settings(BaseSettings):
         None, description="File that the server writes when it is ready: a JSON object with its ports."
     )
     _origins: dict[str, str] = PrivateAttr(default_factory=dict)
+    _file: Path | None = PrivateAttr(None)
+
+    @property
+    def file(self) -> Path | None:
+        """Return the file from which the settings were read, if any."""
+        return self._file
 
     def origin(self, name: str) -> str:
         """Return where the value of a setting comes from: flag, environment NAME, file PATH or default."""
@@ -648,6 +659,7 @@ def resolve(flags: Mapping[str, Any], file: Path | None = None, *, kind: type[Se
         raise SettingsError(violations) from error
 
     settings._origins = origins
+    settings._file = file if file and file.is_file() else None
     return settings
 
 

@@ -414,7 +414,10 @@ class MarketHost:
             return
 
         events = self.market.decide_resumption(
-            self.clock.now(), secret=secrets.token_bytes(SECRET_BYTES), lost_events=lost_events
+            self.clock.now(),
+            secret=secrets.token_bytes(SECRET_BYTES),
+            lost_events=lost_events,
+            restored=self.database.store.is_restored,
         )
         if queries.used_roads(self.market) and not self.runtime.routes.roads.profiles:
             text = "market %r used roads, but this server has none: trips are now straight lines. Set --roads"

@@ -25,7 +25,7 @@ from services.calls.tracing import add_tracing
 from services.calls.worker import SESSION, TRACK, Outbox
 from services.routing.router import Routers
 from services.runtime.clock import MarketClock, SharedClock
-from services.runtime.metrics import ServiceMetrics
+from services.runtime.metrics import BackupStatus, ServiceMetrics
 from services.runtime.settings import Settings
 from services.runtime.tasks import TaskTimer
 from services.runtime.warm_process import WarmProcess
@@ -219,6 +219,7 @@ class SharedParts:
     order_reader: OrderReader
     routers: Routers
     metrics: ServiceMetrics
+    backups: BackupStatus | None
     snapshots: TaskTimer
     retention: TaskTimer
     address_queries: asyncio.Semaphore
@@ -255,7 +256,7 @@ class MarketSupervisor:
         else:
             clock = MarketClock(settings.clock_speed)
 
-        limits = AttentionLimits.from_settings(settings)
+        limits = AttentionLimits.from_settings(settings, shared.backups)
         self._router = None if config.router is None else shared.routers.get_or_start(config.router)
         host = MarketHost(
             pool=shared.pool,

@@ -33,7 +33,7 @@ from services.calls.bus import Directory, MarketEntry
 from services.local.roads import open_roads
 from services.routing.router import RouterConfig, Routers
 from services.runtime.logs import describe_failure, redacted_traceback
-from services.runtime.metrics import ServiceMetrics, measure_loop_lag
+from services.runtime.metrics import BackupStatus, ServiceMetrics, measure_loop_lag
 from services.runtime.settings import Settings, SettingsError
 from services.runtime.tasks import TaskTimer
 from services.runtime.warm_process import WarmProcess
@@ -69,6 +69,7 @@ class Markets:
         dsn: The URL of the database, for child processes.
         registry: Receives the metrics.
         may_be_empty: Whether the process goes on when no market is left.
+        backups: How the backups of the process go, if it makes any.
 
     Attributes:
         supervisors: The markets that are served now, by id.
@@ -84,6 +85,7 @@ class Markets:
         registry: CollectorRegistry,
         *,
         may_be_empty: bool = False,
+        backups: BackupStatus | None = None,
     ) -> None:
         self._may_be_empty = may_be_empty
         self._metrics = ServiceMetrics(registry)
@@ -112,6 +114,7 @@ class Markets:
             order_reader=self._order_reader,
             routers=Routers(self.supervision.start, self._metrics.router),
             metrics=self._metrics,
+            backups=backups,
             snapshots=snapshots,
             retention=retention,
             address_queries=asyncio.Semaphore(address_index.MAX_CONCURRENT_QUERIES),

@@ -42,16 +42,11 @@ ALLOWED = {
     ("services/cli/operate/couriers.py", "', '.join(courier.job_ids)"): "a text for people to read",
     ("services/cli/server/cluster.py", "', '.join(standby_ids)"): "a text for people to read",
     ("services/cli/server/cluster.py", "', '.join(market_ids)"): "a text for people to read",
+    ("services/cli/server/backup.py", "','.join(market_ids)"): "the option --market; a market's id holds no comma",
     ("services/cli/stored_log.py", "', '.join(await list_market_ids(log.database))"): "part of a sentence",
     ("services/server.py", "', '.join(market_ids[:MAX_MARKETS_NAMED])"): "part of a sentence",
     ("dispatcher/measures/measures.py", """f'{{"form":"{schema_id}",'"""): "the start of a JSON text, with a hash",
     ("dispatcher/log/projections.py", "' '.join(job_ids)"): "the database splits them, and ids hold no spaces",
-    ("dispatcher/log/backup.py", "f'.{market_id}.unfinished.gz'"): "one market's file name, which nobody takes apart",
-    ("dispatcher/log/backup.py", "f'.{market_id}.lock'"): "one market's file name, which nobody takes apart",
-    (
-        "dispatcher/log/backup.py",
-        "f'{market_id}-{after + 1:012d}-{last:012d}.log.gz'",
-    ): "a file name whose ends have fixed widths",
     (
         "load_tests/experiments/counterfactual.py",
         "', '.join((f\"{row['courier_id']} {format_change(row['difference_minor'], Unit.MONEY, currency)}\""

@@ -64,7 +64,7 @@ class MarketFolder:
         """Run `gig init` with the village's extract, and give the settings a free port."""
         await self.gig("init", *OPTIONS, *options, "--extract", str(write_village(self.path / "village.osm")))
         self.edit("gig.toml", "127.0.0.1:50051", self._grpc)
-        (self.path / "data").mkdir()
+        (self.path / "data").mkdir(exist_ok=True)
         copy_empty_database(self.path / "data")
 
     def edit(self, name: str, old: str, new: str) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import urllib.request
+from collections.abc import Awaitable, Callable
 
 import psutil
 from prometheus_client.parser import text_string_to_metric_families
@@ -44,6 +45,13 @@ async def metric_of(server: ServerProcess, name: str, **labels: str) -> float:
     families = text_string_to_metric_families(await exported_by(server))
     samples = (sample for family in families for sample in family.samples if sample.name == name)
     return sum(sample.value for sample in samples if labels.items() <= sample.labels.items())
+
+
+async def until(is_true: Callable[[], Awaitable[object]]) -> None:
+    """Wait for something in another process."""
+    async with asyncio.timeout(60):
+        while not await is_true():
+            await asyncio.sleep(0.1)
 
 
 def output_lines(server: ServerProcess, text: str) -> list[str]:

@@ -79,10 +79,14 @@ SELECT market_id FROM market WHERE needs_conversion ORDER BY market_id
 SELECT market_id, epoch, last_sequence FROM market WHERE epoch > 0 ORDER BY market_id
 
 -- name: discard_restore
--- Delete the log and the snapshots of a market whose restore did not end. Such a market has a negative epoch.
+-- Delete the log, and what follows from it, of a market whose restore did not end. Such a market has a negative epoch.
 WITH
     unfinished AS (UPDATE market SET last_sequence = 0 WHERE market_id = $1 AND epoch < 0 RETURNING market_id),
     events AS (DELETE FROM event WHERE market_id IN (SELECT market_id FROM unfinished)),
+    leaves AS (DELETE FROM tree_leaf WHERE market_id IN (SELECT market_id FROM unfinished)),
+    stages AS (DELETE FROM retention WHERE market_id IN (SELECT market_id FROM unfinished)),
+    rewrites AS (DELETE FROM rewriting WHERE market_id IN (SELECT market_id FROM unfinished)),
+    erasures AS (DELETE FROM erasure WHERE market_id IN (SELECT market_id FROM unfinished)),
     snapshots AS (DELETE FROM snapshot WHERE market_id IN (SELECT market_id FROM unfinished))
 SELECT true FROM unfinished
 

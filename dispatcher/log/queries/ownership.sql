@@ -10,7 +10,7 @@ ON CONFLICT (market_id) DO UPDATE
 SET
     epoch = CASE WHEN market.epoch < 0 THEN market.epoch + 1 ELSE greatest(market.epoch + 1, excluded.epoch) END,
     last_sequence = greatest(market.last_sequence, (SELECT max(sequence) FROM event WHERE market_id = $1))
-RETURNING epoch, last_sequence, pg_notify('gig_writer', market_id)
+RETURNING epoch, last_sequence, restored_sequence, pg_notify('gig_writer', market_id)
 
 -- name: acquire_after
 -- Fence the writer with the epoch $2, unless another process has already done so. After a failover, the log can

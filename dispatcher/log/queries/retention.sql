@@ -34,9 +34,6 @@ WHERE market_id = $1 AND review.review_id = new.review_id
 -- A value that changes whenever the log is rewritten or gets another writer.
 SELECT concat(epoch, ' ', rewriting.xmin) FROM market LEFT JOIN rewriting USING (market_id) WHERE market_id = $1
 
--- name: rewritten
-SELECT sequence FROM rewriting WHERE market_id = $1
-
 -- name: ended_jobs
 -- An empty id selects every job.
 SELECT entered, body FROM job

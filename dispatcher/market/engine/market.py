@@ -142,13 +142,16 @@ class Market:
 
         return context.events
 
-    def decide_resumption(self, now_us: int, *, secret: bytes, lost_events: int = 0) -> list[Event]:
+    def decide_resumption(
+        self, now_us: int, *, secret: bytes, lost_events: int = 0, restored: bool = False
+    ) -> list[Event]:
         """Return the event of a market that is served again. It records the outage, for which no person is at fault.
 
         Args:
             now_us: The market time, in microseconds.
             secret: Used only if the log holds no secret yet.
             lost_events: As in MarketResumed.
+            restored: As in MarketResumed.
 
         Raises:
             PolicyError: The policy lacks its roads.
@@ -159,7 +162,7 @@ class Market:
         outage = duration(max(now_us - self.state.time_us, 0))
         secret = b"" if self.state.secret else secret
         body = events_pb.MarketResumed(
-            away=outage, secret=secret, roads_digest=self.state.roads.digest, lost_events=lost_events
+            away=outage, secret=secret, roads_digest=self.state.roads.digest, lost_events=lost_events, restored=restored
         )
         rules = read_zone_rules(self.state.policy.time_zone)
         if rules != self.state.time_zone_rules:

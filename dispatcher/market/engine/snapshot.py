@@ -64,6 +64,9 @@ def save(state: MarketState) -> snapshot_pb.MarketSnapshot:
         delays=_save_delays(state.delays),
         outages=[snapshot_pb.Outage(start=timestamp(start), end=timestamp(end)) for start, end in state.outages],
     )
+    if state.restore_gap:
+        start_us, end_us = state.restore_gap
+        saved.restore_gap.CopyFrom(snapshot_pb.Outage(start=timestamp(start_us), end=timestamp(end_us)))
 
     _save_jobs(state, saved)
     _save_couriers(state, saved)
@@ -242,6 +245,8 @@ def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
     )
     state.renew_travel()
     state.outages.extend((timestamp_us(row.start), timestamp_us(row.end)) for row in saved.outages)
+    if saved.HasField("restore_gap"):
+        state.restore_gap = timestamp_us(saved.restore_gap.start), timestamp_us(saved.restore_gap.end)
 
     _restore_learned(state, saved)
     _restore_jobs(state, saved)

@@ -36,6 +36,9 @@ _CASH_CORRECTIONS = (
 
 # --- Interventions
 
+# After a restore, new jobs must not get the numbers of lost ones, which are on labels and in people's messages.
+SKIPPED_JOB_NUMBERS = 10_000
+
 
 def operator_acted(state: MarketState, event: Event) -> None:
     """Apply the effects of an intervention that have no event of their own, such as client limits and adjustments."""
@@ -152,6 +155,9 @@ def market_resumed(state: MarketState, event: Event) -> None:
 
     away_us = duration_us(event.market_resumed.away)
     state.outages.append((state.time_us - away_us, state.time_us))
+    if event.market_resumed.restored:
+        state.restore_gap = state.outages[-1]
+        state.last_job_number += SKIPPED_JOB_NUMBERS
 
     # Keep an outage only while jobs of that time can still be rated.
     oldest_us = state.time_us - duration_us(state.policy.ratings.window) - duration_us(state.policy.jobs.max_wait)

@@ -53,6 +53,11 @@ def used_roads(market: Market) -> bool:
     return bool(market.state.roads_digest) or any(job.trip_source for job in market.state.jobs.values())
 
 
+def restore_gap(market: Market) -> tuple[int, int] | None:
+    """Return the start and the end of the time whose work the latest restore has lost, in microseconds."""
+    return market.state.restore_gap
+
+
 def zones_geojson(market: Market) -> str:
     """Return the GeoJSON document of the zones in force; empty without zones."""
     return market.state.zones_geojson

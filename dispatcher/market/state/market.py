@@ -199,6 +199,8 @@ class MarketState:
     rated: OrderedDict[tuple[str, int], tuple[bool, int]] = field(default_factory=OrderedDict)
     # (start, end) of outages in market time, kept as long as jobs of that time can be rated
     outages: deque[tuple[int, int]] = field(default_factory=deque)
+    # (start, end) of the time whose work the latest restore of a backup has lost
+    restore_gap: tuple[int, int] | None = None
     accounts: dict[str, Account] = field(default_factory=dict)
     # person -> finding of a standing rule that awaits its decision
     standing_findings: dict[str, rating_pb.StandingChange] = field(default_factory=dict)

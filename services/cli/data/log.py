@@ -16,11 +16,10 @@ from rich.table import Table
 
 from dispatcher.core.formatting import format_moment, pluralise
 from dispatcher.core.times import timestamp_us
-from dispatcher.log.ack_log import Ack, AckCheck, AckLogError, read_ack_log
+from dispatcher.log.ack_log import AckCheck, AckLogError, read_ack_log
 from dispatcher.log.audit import find_acts
 from dispatcher.log.event_texts import as_data, format_event_line
 from dispatcher.log.files import open_log, read_log, write_event
-from dispatcher.log.pay_tables import PayTableCheck, check_pay_tables
 from dispatcher.log.privacy import retention
 from dispatcher.log.privacy.pseudonyms import InvalidKey, Pseudonyms
 from dispatcher.log.verification import MAX_LISTED_VIOLATIONS, LogVerifier, verify_log
@@ -32,6 +31,7 @@ from services.cli.data.proofs import ProofCheck, ProofFiles, receipt, witness
 from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.output import print_table, show_progress
 from services.cli.stored_log import (
+    check_stored_log,
     fetch_log_length,
     format_log_name,
     open_log_as_of_now,
@@ -43,8 +43,8 @@ from services.runtime.settings import Settings
 log_app = typer.Typer(help="Export, show, check or audit a market's event log.", no_args_is_help=True)
 
 REBUILD_TABLES = (
-    "Pay and bill nobody from these tables. To build them again from the log, run `gig backup`, and then `gig restore` "
-    "into an empty database."
+    "Pay and bill nobody from these tables. To build them again from the log, stop the server and run `gig backup`. "
+    "Then, in an empty folder, run `gig restore` with --until and the last event that the backup names."
 )
 
 Out = Annotated[Path, typer.Argument(help="File to write. The ending .gz compresses it.")]
@@ -149,7 +149,9 @@ async def check(
 
     proofs = ProofCheck(proof_files)
     if source is None:
-        verifier, tables = await _check_stored(settings, proofs, acks)
+        verifier = LogVerifier(AckCheck(acks))
+        async with open_stored_log(settings) as store:
+            tables = await check_stored_log(store, verifier, proofs.add)
     else:
         compared_events = (proofs.add(event) async for event in read_log_events(source, settings, "checking"))
         verifier, tables = await verify_log(compared_events, acks), None
@@ -183,21 +185,6 @@ async def check(
             typer.echo(proofs.summary(verifier.events))
 
     report_violations(first_faults, fault_count, "faults")
-
-
-async def _check_stored(settings: Settings, proofs: ProofCheck, acks: list[Ack]) -> tuple[LogVerifier, PayTableCheck]:
-    """Check the market's log and its tables in one pass."""
-    verifier = LogVerifier(AckCheck(acks))
-    async with open_stored_log(settings) as store, check_pay_tables(store) as tables:
-        with show_progress("checking", await fetch_log_length(tables.log)) as report:
-            async for event in tables.log.read():
-                verifier.check(proofs.add(event))
-                await tables.add(event)
-                report(event.sequence)
-        await tables.finish()
-
-    verifier.finish()
-    return verifier, tables
 
 
 log_app.command()(witness)

@@ -1,215 +1,225 @@
-"""`gig backup` and `gig restore`: copy a market's log to a folder of files, and restore a market from it."""
+"""`gig backup` and `gig restore`: save a server's database and files in a folder, and bring them back."""
 
 from __future__ import annotations
 
-import asyncio
 import json
 import shlex
-from collections.abc import Iterator
-from datetime import UTC, tzinfo
+import tempfile
+from collections.abc import Collection, Mapping
+from datetime import UTC
 from itertools import islice
 from pathlib import Path
 from typing import Annotated
 
+import asyncpg
 import typer
-from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.formatting import format_moment, pluralise
 from dispatcher.core.times import timestamp_us
-from dispatcher.log import backup as backups
-from dispatcher.log.backup import BackupError, Part, check_last_event, find_parts, lock_backup, write_part
-from dispatcher.log.sql import query
-from dispatcher.log.store import LogReader
+from dispatcher.log.backup import BackupError, find_parts, read_parts
+from dispatcher.log.store import LogStore, open_pool
 from dispatcher.log.verification import LogVerifier
-from dispatcher.policy.defaults import time_zone_after
-from gig.v1 import events_pb2 as events_pb
+from dispatcher.market.operations.apply import SKIPPED_JOB_NUMBERS
+from services.backups import restoring
+from services.backups.folder import check_backup, list_backups
+from services.backups.writing import write_backup
 from services.cli import options
-from services.cli.failures import report_violations
+from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.output import show_progress
-from services.cli.stored_log import fetch_log_length, open_database, open_stored_log
-from services.runtime.settings import FILE, Settings
-from services.worker.recovery.restoring import restore as restore_market
+from services.cli.stored_log import check_stored_log, find_stored_database, open_database, run_database
+from services.runtime.settings import Settings, resolve
+from services.worker.recovery.restoring import restore as replay_events
 
-Folder = Annotated[Path, typer.Argument(help="Folder of the backup. Each `gig backup` adds one file.")]
-DeleteReplaced = Annotated[
+Target = Annotated[Path | None, typer.Argument(help="Folder of the backups.", show_default="the setting backups")]
+Source = Annotated[Path, typer.Argument(help="Folder of the backups, for the newest one, or one backup in it.")]
+Verify = Annotated[
     bool,
-    typer.Option("--delete-replaced", help="Delete the files that a later one replaces. They can hold erased data."),
+    typer.Option(
+        "--verify", help="Make no backup. Restore the newest into a scratch database, and check its log and ledger."
+    ),
 ]
-Until = Annotated[int | None, typer.Option(help="Number of the last event to restore.", min=2, show_default="all")]
-NOT_RESTORED = """\
-The backup holds no photos, signatures, webhooks or push subscriptions.
-If you have saved their tables, start the server, load them, and restart it.
-Otherwise, you and your shops must set webhooks again, and couriers get no alerts until they open their page.
-Keys and devices that were revoked after the backup work again: revoke them once more.
-Devices that renewed their session after the last restored event are signed out: invite these people again.
-Couriers' pages and witnesses that saw later events warn that the past has changed. Tell them why."""
+Until = Annotated[
+    int | None,
+    typer.Option(help="Number of the last event to restore. It computes the tables again.", min=2, show_default="all"),
+]
+AFTER_RESTORE = f"""\
+Later work is missing. Repeat later erasures and sign-outs, and revoke again the keys that were revoked since.
+Devices that have renewed their session since then need a new invitation.
+Couriers' pages and witnesses that saw later events warn that the past has changed, and name the restore.
+Job numbers skip {SKIPPED_JOB_NUMBERS:,}, so that new jobs do not get the numbers of lost ones."""
 
 
 @options.with_stored_log()
-def backup(
-    folder: Folder, settings: Settings, delete_replaced: DeleteReplaced = False, as_json: options.Json = False
+async def backup(
+    folder: Target = None, *, settings: Settings, verify: Verify = False, as_json: options.Json = False
 ) -> None:
-    """Back up a market: write the events since the last backup to a new file in the folder.
+    """Back up all that the server needs: its database with all markets, photos, settings, policy, zones, keys and map.
 
-    If a person was erased since then, or the rounding of old positions has changed newer events, the new file holds all
-    events and replaces the earlier files. They stay until you delete them. The server may be running. The backup holds
-    the log only: keep copies of keys, settings, zone files and maps yourself, and of the tables of photos, signatures,
-    webhooks and push subscriptions.
-
-    Each run reads all files that a restore needs. If one is damaged, the exit code is 1.
+    The server may be running. Afterwards the folder keeps all backups of the last day, and one a day for 30 days.
     """
-    length, part, replaces = asyncio.run(_backup(folder, settings))
-
-    # Check the files only after writing, so that new events are saved even if an old file is damaged.
-    with show_progress("checking", length, every=1) as report:
-        for required_part in find_parts(folder, settings.only_market):
-            report(check_last_event(required_part).sequence)
-
-    replaced_files = backups.find_replaced(folder, settings.only_market)
-    if delete_replaced:
-        backups.delete_replaced(folder, settings.only_market)
-
-    if as_json:
-        added = part.last - part.first + 1 if part else 0
-        print(json.dumps({"sequence": length, "added": added, "replaces_earlier": replaces, "folder": str(folder)}))
+    folder = folder or settings.backups
+    if folder is None:
+        fail("name the folder of the backups, or set it in the setting backups", USAGE)
+    if verify:
+        await _verify(folder, settings, as_json=as_json)
         return
 
-    if part is None:
-        typer.echo(f"Nothing new: {folder} already holds all {length} events.")
-    else:
-        typer.echo(f"Events {part.first} to {part.last} are in {part.path}.")
+    with run_database(await find_stored_database(settings), settings) as dsn:
+        path, manifest = await write_backup(folder, settings, dsn)
 
-    files = pluralise(len(replaced_files), "replaced file")
-    if replaced_files and delete_replaced:
-        typer.echo(f"Deleted {files}.")
-    elif replaced_files:
-        typer.echo(f"Kept {files}, which can hold erased data. A restore needs none: add --delete-replaced.")
+    sequences = {market_id: log.last_sequence for market_id, log in manifest.logs.items()}
+    if as_json:
+        print(json.dumps({"backup": str(path), "sequences": sequences, "photos": len(manifest.photos)}))
+        return
+    for market_id, sequence in sequences.items():
+        typer.echo(f"Saved market {market_id!r} up to event {sequence} in {path}.")
+
+
+def _find_backup(folder: Path) -> Path | None:
+    """Return the newest backup in a folder, or the folder itself if it is one backup."""
+    absolute = folder.resolve()
+    if absolute in list_backups(absolute.parent):
+        return absolute
+    return max(list_backups(folder), default=None)
+
+
+async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
+    """Restore the newest backup into a temporary PostgreSQL, and check each market's log, ledger and pay tables."""
+    path = _find_backup(folder)
+    if path is None:
+        raise BackupError(f"{folder} holds no backup")
+    manifest = check_backup(path)
+    damaged = restoring.find_damaged_files(path, manifest)
+
+    first_faults = [*damaged.values()]
+    fault_count = len(damaged)
+    event_count = 0
+    with tempfile.TemporaryDirectory(prefix="gig-verify-") as scratch:
+        Path(scratch).chmod(0o711)  # PostgreSQL may run as another user
+        with run_database("", settings.model_copy(update={"data_dir": Path(scratch)})) as dsn:
+            await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged)
+            async with await open_pool(dsn, 1) as pool:
+                for market_id in manifest.logs:
+                    verifier = LogVerifier()
+                    tables = await check_stored_log(LogStore(pool, market_id), verifier)
+                    first_faults += [*verifier.first_violations, *tables.first_faults]
+                    fault_count += verifier.violation_count + tables.fault_count
+                    event_count += verifier.events
+
+    if as_json:
+        summary = {"backup": str(path), "events": event_count, "faults": fault_count, "first_faults": first_faults}
+        print(json.dumps(summary))
+    else:
+        typer.echo(f"Checked {path}: {pluralise(event_count, 'event')}, {pluralise(fault_count, 'fault')}")
+    report_violations(first_faults, fault_count, "faults")
 
 
 @options.with_stored_log("roads")
-def restore(folder: Folder, settings: Settings, until: Until = None, as_json: options.Json = False) -> None:
-    """Restore a market into an empty database, as it was after any event.
+async def restore(folder: Source, settings: Settings, until: Until = None, as_json: options.Json = False) -> None:
+    """Restore a backup into the current folder, which should be empty. Afterwards, `gig serve` continues the market.
 
-    The command checks the log while it restores it; exit code 1 means that the log is damaged. Afterwards, `gig serve`
-    continues the market.
+    The command replaces no market and no file. It also restores the backups of version 0.3.0, which hold only the log.
+    Exit code 1 means that something is damaged.
     """
-    market = "" if settings.origin("market") == "default" else settings.only_market
-    parts = find_parts(folder, market, until)
+    path = _find_backup(folder)
+    if path is None:
+        await _restore_log_files(folder, settings, until, as_json=as_json)
+        return
+
+    manifest = check_backup(path)
+    damaged = restoring.find_damaged_files(path, manifest)
+    market_id = settings.market[0] if settings.market[0] in manifest.logs else min(manifest.logs)
+    if until is not None:
+        if len(manifest.logs) > 1 and settings.named_market != market_id:
+            raise BackupError(f"--until needs --market with one of the backup's markets, such as {market_id}")
+        _check_until(until, manifest.logs[market_id].last_sequence)
+
+    settings = restoring.restore_settings(path, manifest, settings)
+    verifier = LogVerifier()
+    with run_database(settings.database_url, settings) as dsn:
+        await restoring.check_empty(dsn)
+        for warning in restoring.restore_files(path, manifest, settings, damaged):
+            warn(warning)
+        await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged)
+
+        async with await open_pool(dsn, 2) as pool:
+            if until is not None:
+                with show_progress("restoring", until) as report:
+                    verifier = await restoring.replay_until(pool, market_id, until, report)
+            await restoring.end_restore(pool, manifest)
+
+            paths = {name: restoring.locate_file(saved, settings) for name, saved in manifest.paths.items()}
+            command = _build_serve_command(settings, manifest.logs, paths)
+            await _report(pool, market_id, command, verifier, damaged, as_json=as_json)
+
+
+async def _restore_log_files(folder: Path, settings: Settings, until: int | None, *, as_json: bool) -> None:
+    """Restore a backup of version 0.3.0."""
+    parts = find_parts(folder, settings.named_market, until)
     if not parts:
-        of_market = f" of market {market!r}" if market else ""
+        of_market = f" of market {settings.named_market!r}" if settings.named_market else ""
         raise BackupError(f"{folder} holds no backup{of_market}")
-    if until is not None and until > parts[-1].last:
-        raise BackupError(f"--until must be at most {parts[-1].last}, the last event of the backup")
+    until = until or parts[-1].last
+    _check_until(until, parts[-1].last)
 
-    verifier, time, zone, on_roads = asyncio.run(_restore(parts, until or parts[-1].last, settings))
     market_id = parts[0].market_id
-    if as_json:
-        summary = {
-            "market": market_id,
-            "events": verifier.events,
-            "jobs": verifier.jobs,
-            "time": time.ToJsonString(),
-            "faults": verifier.violation_count,
-            "first_faults": verifier.first_violations,
-        }
-        print(json.dumps(summary))
-    else:
-        events = pluralise(verifier.events, "event")
-        jobs = pluralise(verifier.jobs, "job")
-        typer.echo(f"Restored market {market_id!r} as of {format_moment(timestamp_us(time), zone)}: {events}, {jobs}.")
-        if not verifier.violation_count:
-            typer.echo(NOT_RESTORED)
-            if until:
-                typer.echo("From now on, back up into a new folder. If a timer makes your backups, change it too.")
-            if on_roads and not settings.roads_path:
-                typer.echo("The backup holds no roads. Below, replace ROADS by the path or URL that the market used.")
-            typer.echo(f"To serve it, run:\n{_build_serve_command(market_id, settings, on_roads=on_roads)}")
+    async with open_database(settings.database_url, settings, size=2) as pool:
+        with show_progress("restoring", until) as report:
+            verifier = await replay_events(pool, market_id, islice(read_parts(parts), until), report)
 
-    report_violations(verifier.first_violations, verifier.violation_count, "faults")
+        warn("this backup holds only the log: no settings, keys, roads, photos, signatures or webhooks")
+        command = _build_serve_command(settings, [market_id], {"roads": settings.roads} if settings.roads else {})
+        await _report(pool, market_id, command, verifier, {}, as_json=as_json)
 
 
-def _build_serve_command(market: str, settings: Settings, *, on_roads: bool) -> str:
-    """Return the command that serves a restored market. ``on_roads``: whether it has priced its jobs on roads."""
-    origins = {settings.origin("data_dir"), settings.origin("market")}
-    if not settings.database_url and origins == {f"file {FILE}"}:
-        return "gig serve"
+def _check_until(until: int, last_sequence: int) -> None:
+    if until > last_sequence:
+        raise BackupError(f"--until must be at most {last_sequence}, the last event of the backup")
 
+
+def _build_serve_command(settings: Settings, market_ids: Collection[str], paths: Mapping[str, Path | str]) -> str:
+    """Return the command that serves restored markets. ``paths``: the files that they need, by setting."""
     command = ["gig", "serve"]
+    plain = resolve({}, settings.file)
+    is_same_database = (plain.database_url, plain.data_dir) == (settings.database_url, settings.data_dir)
+    if settings.file and is_same_database and (plain.markets or plain.market[0] in market_ids):
+        return shlex.join(command)
+
     if settings.database_url:
         # The real URL may contain a password.
         command += ["--database-url", "URL"]
-    else:
-        command += ["--data-dir", str(settings.data_dir)]
-    command += ["--market", market]
-    if settings.roads or on_roads:
-        command += ["--roads", str(settings.roads_path or "ROADS")]
+    command += ["--data-dir", str(settings.data_dir), "--market", ",".join(market_ids)]
+    for name, path in paths.items():
+        command += [f"--{name.replace('_', '-')}", str(path)]
     return shlex.join(command)
 
 
-async def _backup(folder: Path, settings: Settings) -> tuple[int, Part | None, bool]:
-    """Return the length of the log, the new file if there is one, and whether it replaces the earlier files."""
-    async with open_stored_log(settings) as store:
-        await fetch_log_length(store)  # raises if the market does not exist
-        with lock_backup(folder, settings.only_market):
-            async with store.as_of_now() as log:
-                length = await log.length()
-                parts = find_parts(folder, settings.only_market)
-                if parts:
-                    await _check_history(folder, parts[-1], log, length)
+async def _report(
+    pool: asyncpg.Pool,
+    market_id: str,
+    command: str,
+    verifier: LogVerifier,
+    damaged: Mapping[str, str],
+    *,
+    as_json: bool,
+) -> None:
+    """Say how far a market is restored, and what to do. Fail if its log has faults, or files are damaged."""
+    store = LogStore(pool, market_id)
+    last = await store.event(await store.length())
+    first_faults = [*damaged.values(), *verifier.first_violations]
+    fault_count = len(damaged) + verifier.violation_count
 
-                # After a rewrite of the log, new events may not continue the old files: they can name a pseudonym,
-                # and their positions are deltas from rewritten ones. So write a full backup, but only if there are new
-                # events: otherwise, the new file could get the name of an old one.
-                rewrite_sequence = await log.database.fetchval(query("rewritten"), settings.only_market) or 0
-                replaces = bool(parts) and parts[-1].last < min(rewrite_sequence, length)
-                after = parts[-1].last if parts and not replaces else 0
-
-                with show_progress("backing up", length - after) as report:
-                    part = await write_part(
-                        folder, settings.only_market, after, log.read(after), lambda sequence: report(sequence - after)
-                    )
-    return length, part, replaces
-
-
-async def _check_history(folder: Path, part: Part, log: LogReader, length: int) -> None:
-    """Raise BackupError if the last event of the backup is not the market's event with this number.
-
-    Only their times are compared: erasures and retention do not change them.
-    """
-    if part.last > length:
-        difference = f"it holds {part.last} events, but the market has only {length}"
-    elif check_last_event(part).time != (await log.event(part.last)).time:
-        difference = f"its event {part.last} is not the market's event {part.last}"
+    if as_json:
+        summary = {
+            "market": market_id,
+            "events": last.sequence,
+            "time": last.time.ToJsonString(),
+            "faults": fault_count,
+            "first_faults": first_faults,
+        }
+        print(json.dumps(summary))
     else:
-        return
-
-    raise BackupError(
-        f"{folder} is the backup of another market, or of this one before it was restored to an earlier event: "
-        f"{difference}. Back up into a new folder"
-    )
-
-
-async def _restore(parts: list[Part], until: int, settings: Settings) -> tuple[LogVerifier, Timestamp, tzinfo, bool]:
-    """Restore the market.
-
-    Returns:
-        The result of checking its log, the time of the last event, the time zone, and whether the last job was priced
-        on roads.
-    """
-    time = Timestamp()
-    on_roads = False
-    zone: tzinfo = UTC
-
-    def read_events() -> Iterator[events_pb.Event]:
-        nonlocal time, zone, on_roads
-        for event in islice(backups.read_parts(parts), until):
-            time = event.time
-            zone = time_zone_after(event, zone)
-            if event.HasField("job_placed"):
-                on_roads = bool(event.job_placed.job.trip_source)
-            yield event
-
-    async with open_database(settings.database_url, settings, size=2) as pool:
-        with show_progress("restoring", until) as report:
-            verifier = await restore_market(pool, parts[0].market_id, read_events(), report)
-    return verifier, time, zone, on_roads
+        moment = format_moment(timestamp_us(last.time), UTC)
+        typer.echo(f"Restored market {market_id!r} as of {moment}: {pluralise(last.sequence, 'event')}.")
+        typer.echo(f"{AFTER_RESTORE}\nTo serve it, run:\n{command}")
+    report_violations(first_faults, fault_count, "faults")

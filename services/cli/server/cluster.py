@@ -150,6 +150,7 @@ def _format_markets(presence: bus_pb.Presence) -> str:
 # The settings that concern markets and their logs. An edge has options for all other settings.
 WORKER_SETTINGS = (
     "database_url",
+    "backups",
     "postgres_bin",
     "market",
     "markets",

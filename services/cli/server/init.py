@@ -29,6 +29,7 @@ from geo.travel.models import Profile
 from geo.travel.roads.files import RoadsError, get_network_folder
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+from services.backups.writing import prepare_folder
 from services.cli.failures import USAGE, exit_on_error, fail, warn
 from services.cli.output import get_program_name
 from services.cli.server import market_folder
@@ -59,6 +60,7 @@ QUESTIONS = {
     "dispatch": "What the market does with a job: assign (by itself) or propose (you assign it with one click)",
     "pay": "What a courier gets for each job",
     "pay_per_km": "What a courier also gets for each km",
+    "backups": "Folder for a backup each hour, best on another disk, or nothing",
     "extract": "OpenStreetMap extract for streets and addresses (a .osm.pbf file), or nothing",
     "centre": "Where the map opens without an extract: latitude,longitude",
 }
@@ -71,6 +73,7 @@ OPTIONAL = {
     "dispatch": "",
     "price_per_km": "0",
     "pay_per_km": "0",
+    "backups": "",
     "extract": "",
     "centre": "",
 }
@@ -111,6 +114,7 @@ def init(
     dispatch: Annotated[str | None, _build_option("dispatch", "assign")] = None,
     pay: Annotated[str | None, _build_option("pay")] = None,
     pay_per_km: Annotated[str | None, _build_option("pay_per_km", "0")] = None,
+    backups: Annotated[str | None, _build_option("backups", "no backups")] = None,
     extract: Annotated[str | None, _build_option("extract")] = None,
     centre: Annotated[str | None, _build_option("centre", "the city of the time zone")] = None,
     force: Annotated[bool, typer.Option("--force", help="Replace the folder's settings, policy and map.")] = False,
@@ -144,6 +148,7 @@ def init(
             "dispatch": dispatch,
             "pay": pay,
             "pay_per_km": pay_per_km,
+            "backups": backups,
             "extract": extract,
             "centre": centre,
         }
@@ -157,6 +162,8 @@ def init(
         (folder / POLICY_FILE).write_text(market_folder.render_policy(choices), "utf-8")
         (folder / FILE).write_text(market_folder.render_settings(choices, profiles), "utf-8")
     typer.echo(f"\nWrote the settings to {folder / FILE}, and prices, pay and rules to {folder / POLICY_FILE}.")
+    if not choices.backups:
+        typer.echo(f"The server makes no backups. For one each hour, set backups in {FILE}.")
 
     with exit_on_error():
         _provide_postgres(folder)
@@ -289,6 +296,7 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
             "If that is a mistake, run the command again with --force"
         )
 
+    backups = ask("backups", partial(_prepare_backups, folder), "")
     has_map = ask("extract", partial(_prepare_map, folder, vehicles), "")
     centre = "" if has_map else ask("centre", _parse_centre, zone_centre)
 
@@ -310,6 +318,7 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
         hourly_wage=hourly_wage,
         propose=dispatch == "propose",
         paid_in_car=paid_in_car,
+        backups=backups,
     )
 
 
@@ -424,6 +433,19 @@ def _parse_centre(text: str) -> str:
 
 def _get_profiles(vehicles: Sequence[types_pb.VehicleType.ValueType]) -> list[Profile]:
     return sorted({PROFILES[vehicle] for vehicle in vehicles})
+
+
+def _prepare_backups(folder: Path, text: str) -> str:
+    """Create and mark the folder for backups, and return its absolute path, or an empty string without one."""
+    if not text:
+        return ""
+
+    backups = os.path.abspath(os.path.expanduser(text))
+    try:
+        prepare_folder(Path(backups), folder / DATA_DIR)
+    except OSError as error:
+        raise ValueError(f"{backups}: {error.strerror}") from None
+    return backups
 
 
 def _prepare_map(folder: Path, vehicles: Sequence[types_pb.VehicleType.ValueType], extract: str) -> bool:

@@ -35,6 +35,7 @@ class Choices:
         hourly_wage: 0 if couriers are paid by the job.
         propose: Whether the market only proposes a courier with an hourly wage, and an operator assigns the job.
         paid_in_car: Whether riders usually pay their driver.
+        backups: The folder for backups, or an empty string.
     """
 
     city: str
@@ -54,6 +55,7 @@ class Choices:
     hourly_wage: int = 0
     propose: bool = False
     paid_in_car: bool = False
+    backups: str = ""
 
     @property
     def market_id(self) -> str:
@@ -70,6 +72,9 @@ SETTINGS = """\
 # After a change, restart the server. `gig config` lists all settings.
 market = "{market}"
 data_dir = "{data_dir}"
+
+# The server backs up into this folder each hour. It should be on another disk.
+{backups}
 
 # The first start reads the policy. After that, `gig policy publish` puts your changes in force.
 policy = "{policy}"
@@ -106,10 +111,15 @@ def render_settings(choices: Choices, profiles: Sequence[str]) -> str:
     options = "".join(f" --profile {name}" for name in profiles)
     map_template = WITH_MAP if choices.has_map else WITHOUT_MAP
 
+    backups = '# backups = "/mnt/backups/gig"'
+    if choices.backups:
+        backups = f"backups = {json.dumps(choices.backups, ensure_ascii=False)}"
+
     return SETTINGS.format(
         city=choices.city,
         market=choices.market_id,
         data_dir=DATA_DIR,
+        backups=backups,
         policy=POLICY_FILE,
         map=map_template.format(profiles=options, centre=choices.centre),
         long_wait_s=1800 if choices.kind == "delivery" else 300,

@@ -205,6 +205,15 @@ groups:
           people: "Jobs, answers, payments or erasures that people saw confirmed no longer exist."
           action: "The server's log names the events. Keep the old primary's data, notify the people concerned, and replicate synchronously."
           page: *page
+      - alert: BackupMissing
+        expr: gig_attention_items{kind="backup"} > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.market }}: the last backup has failed, or the newest one is more than 3 hours old"
+          people: "If the disk fails now, the jobs and the pay since the newest backup are lost."
+          action: "ListAttention and the server's log say why. Mount the disk of the backups, or make space on it."
+          page: *page
       - alert: WebhooksBehind
         expr: gig_webhooks_failing > 0 or gig_webhook_lag_seconds > 60
         for: 15m

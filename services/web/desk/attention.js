@@ -30,6 +30,8 @@ const KINDS = {
   goods_kept: [gettext("goods wait"), "job", "warn"],
   shift_to_check: [gettext("shift to check"), "courier", "warn"],
   router_down: [gettext("router down or slow"), "", "warn"],
+  backup: [gettext("no recent backup"), "", "bad"],
+  restored: [gettext("restored from a backup"), "", "warn"],
   review_due: [gettext("review due"), "review", "warn"],
   postponed_erasure: [gettext("erasure that waits"), "account", "warn"],
   doubtful_rate: [gettext("pay rate to check"), "", "warn"],

@@ -27,10 +27,12 @@ from services.worker.views.attention_sources import (
     FiringAlerts,
     OverviewSources,
     WaitExplanations,
+    find_backup_problems,
     find_late_jobs,
     find_long_waits,
     find_postponed_erasures,
     find_rate_warnings,
+    find_recent_restore,
     find_reviews_due,
     find_routers_down,
     find_stale_rounds,
@@ -127,6 +129,8 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
     yield from find_rate_warnings(sources.runtime)
     yield from find_stale_rounds(sources)
     yield from find_routers_down(sources)
+    yield from find_backup_problems(sources)
+    yield from find_recent_restore(sources.runtime)
 
 
 def _find_proposals(market: Market) -> Iterator[oversight_pb.AttentionItem]:
@@ -401,6 +405,8 @@ URGENCY = require_exhaustive(
         oversight_pb.ATTENTION_KIND_LONG_WAIT: 6,
         oversight_pb.ATTENTION_KIND_GOODS_KEPT: 6,
         oversight_pb.ATTENTION_KIND_ROUTER_DOWN: 7,
+        oversight_pb.ATTENTION_KIND_BACKUP: 7,
+        oversight_pb.ATTENTION_KIND_RESTORED: 7,
         oversight_pb.ATTENTION_KIND_SHIFT_TO_CHECK: 8,
         oversight_pb.ATTENTION_KIND_REVIEW_DUE: 8,
         oversight_pb.ATTENTION_KIND_CASH_DIFFERENCE: 4,

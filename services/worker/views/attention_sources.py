@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from time import monotonic
+from time import monotonic, time
 from typing import Any, Self
 
 import aiohttp
@@ -24,6 +24,7 @@ from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.money.accounts import format_person_balance
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from services.runtime.logs import redact_error
+from services.runtime.metrics import BackupStatus
 from services.runtime.settings import Settings
 from services.worker.dispatch.parts import LastRound
 from services.worker.dispatch.quarantine import Quarantine
@@ -46,21 +47,24 @@ class AttentionLimits:
         late_us: How much later than promised a job may be.
         review_warning_us: How long before its deadline a review needs attention.
         prometheus_url: The URL of the Prometheus server whose firing alerts are listed; empty for none.
+        backups: How the server's backups go, if it makes any.
     """
 
     long_wait_us: int = 300 * SECOND
     late_us: int = 300 * SECOND
     review_warning_us: int = 48 * 3600 * SECOND
     prometheus_url: str = ""
+    backups: BackupStatus | None = None
 
     @classmethod
-    def from_settings(cls, settings: Settings) -> Self:
+    def from_settings(cls, settings: Settings, backups: BackupStatus | None = None) -> Self:
         """Return the limits that the settings name."""
         return cls(
             long_wait_us=round(settings.long_wait_seconds * SECOND),
             late_us=round(settings.late_seconds * SECOND),
             review_warning_us=round(settings.review_warning_hours * 3600 * SECOND),
             prometheus_url=settings.prometheus_url,
+            backups=backups,
         )
 
 
@@ -282,6 +286,56 @@ def find_routers_down(sources: OverviewSources) -> Iterator[oversight_pb.Attenti
                     "and marks them. It uses the router again as soon as it responds."
                 ),
             )
+
+
+# --- Backups
+
+# Wall seconds after which the newest backup is too old.
+MAX_BACKUP_AGE_S = 3 * 3600
+# How long a restore stays in the list.
+RESTORE_NOTICE_US = 3 * 24 * 3600 * SECOND
+
+
+def find_backup_problems(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+    """Yield an item if the last backup has failed, or the newest one is too old."""
+    status = sources.limits.backups
+    if status is None:
+        return
+
+    age_us = round((time() - status.newest_s) * SECOND) if status.newest_s else 0
+    if status.failure:
+        problem = f"The last backup has failed: {status.failure}. The server tries again every 5 min."
+    elif age_us > MAX_BACKUP_AGE_S * SECOND:
+        problem = "The next backup has not ended yet. If this lasts, check the disk of the backups."
+    else:
+        return
+
+    newest = f"The newest backup is {format_duration(age_us)} old." if status.newest_s else "No backup was found."
+    yield oversight_pb.AttentionItem(
+        id=sources.runtime.market.derive_id("backup", sources.runtime.market_id),
+        kind=oversight_pb.ATTENTION_KIND_BACKUP,
+        since=timestamp((sources.runtime.clock.now() - age_us) // SECOND * SECOND),
+        sentence=f"{newest} {problem}",
+    )
+
+
+def find_recent_restore(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
+    """Yield an item if the market was restored from a backup in the last days."""
+    gap = queries.restore_gap(runtime.market)
+    if gap is None or runtime.clock.now() > gap[1] + RESTORE_NOTICE_US:
+        return
+
+    start, end = (format_moment(time_us, queries.time_zone(runtime.market)) for time_us in gap)
+    yield oversight_pb.AttentionItem(
+        id=runtime.market.derive_id("restored", str(gap[1])),
+        kind=oversight_pb.ATTENTION_KIND_RESTORED,
+        since=timestamp(gap[0]),
+        sentence=(
+            f"The market was restored from a backup. Work from {start} to {end} is missing. Enter its jobs and "
+            "payments again, and repeat its erasures and sign-outs. Some phones need a new invitation. This notice "
+            "stays for 3 days."
+        ),
+    )
 
 
 # --- Late and waiting jobs

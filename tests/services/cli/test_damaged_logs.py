@@ -138,7 +138,7 @@ async def gig(postgres: EmbeddedPostgres, *command: str) -> Result:
 
 
 def backup(folder: Path, log: list[events_pb.Event]) -> str:
-    """Write a backup with one file, and return the name of its market."""
+    """Write a backup of version 0.3.0 with one file, and return the name of its market."""
     market = f"damaged-{next(_numbers)}"
     write_log(folder / f"{market}-{1:012d}-{len(log):012d}.log.gz", log)
     return market
@@ -168,7 +168,7 @@ async def test_a_restore_says_how_to_save_what_precedes_a_damaged_or_missing_fil
     second.rename(tmp_path / f"{market}-{PLACE + 2:012d}-{len(DAY.log):012d}.log.gz")
     assert "Put the missing file back" in explained(await gig(postgres, "restore", str(tmp_path)))
     restored = await gig(postgres, "restore", str(tmp_path), "--until", str(PLACE))
-    assert (restored.exit_code, "back up into a new folder" in restored.output) == (0, True)
+    assert (restored.exit_code, f"{PLACE} events" in restored.output) == (0, True)
 
 
 @pytest.mark.sampled
@@ -179,7 +179,7 @@ async def test_commands_name_an_unusable_event_in_the_database(
     store = LogStore(pool, f"damaged-{next(_numbers)}")
     await store.acquire()
     await store.append(damaged(damage))
-    commands = (*READERS, ("log", "export", str(tmp_path / "out.log")), ("backup", str(tmp_path / "backup")))
+    commands = (*READERS, ("log", "export", str(tmp_path / "out.log")))
     remedy = "upgrade this installation" if damage is unknown else REMEDY
     for command in commands:
         line = explained(await gig(postgres, *command, "--market", store.market_id))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import shutil
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from itertools import count
 from pathlib import Path
@@ -31,13 +31,13 @@ from load_tests.load_generator.processes.server import (
 from services.local import osrm
 from tests.support.data import require_data
 from tests.support.kit import spec
-from tests.support.processes import metric_of, output_lines
+from tests.support.processes import metric_of, output_lines, until
 from tests.support.signing import WALLET, plant, signed_channel
 from tests.support.stream import CourierClient
 from tests.support.street_maps import BLOCK_M, StreetMap
 from tests.system.in_process import serving
 from tests.system.programs.test_road_networks import prepare
-from tests.system.server.test_backup import done, run, server_on
+from tests.system.server.test_backup import done, server_on
 
 ROUTER = job_pb.TRIP_SOURCE_ROUTER
 TABLE = job_pb.TRIP_SOURCE_TABLE
@@ -68,13 +68,6 @@ def rider(server: ServerProcess, name: str = "ann") -> AsyncRiderClient:
 
 def routers_of(pid: int | None = None) -> list[psutil.Process]:
     return [child for child in psutil.Process(pid).children() if child.name() == "osrm-routed"]
-
-
-async def until(is_true: Callable[[], Awaitable[object]]) -> None:
-    """Wait for something in another process."""
-    async with asyncio.timeout(60):
-        while not await is_true():
-            await asyncio.sleep(0.1)
 
 
 async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgres, network) -> None:
@@ -187,11 +180,10 @@ async def test_no_job_is_lost_while_osrm_is_killed_or_frozen_and_the_log_needs_n
         shutil.move(network.parent, restored / "elsewhere")
         without_roads = server_on(restored / "copy")
         copy = await done("restore", str(restored / "backup"), "--data-dir", str(restored / "copy"))
-        assert (copy["jobs"], copy["faults"]) == (len(placed), 0)
-        again = await run("restore", str(restored / "backup"), "--data-dir", str(restored / "second"))
-        assert "--roads ROADS" in again.stdout
+        assert copy["faults"] == 0
         async with without_roads:
-            assert (await done("log", "check", "--data-dir", str(restored / "copy")))["faults"] == 0
+            checked = await done("log", "check", "--data-dir", str(restored / "copy"))
+            assert (checked["jobs"], checked["faults"]) == (len(placed), 0)
     finally:
         await server.stop()
         if (restored / "elsewhere").exists():

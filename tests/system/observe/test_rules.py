@@ -144,6 +144,11 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         [f'gig_set_aside_total{{{M}, loop="surge"}} 3+0x300'],
     ),
     "EventsLost": (30, counters(log_lost_events="5+0x300"), counters(log_lost_events="0+0x300")),
+    "BackupMissing": (
+        30,
+        [f'gig_attention_items{{{M}, kind="backup"}} 1+0x300'],
+        [f'gig_attention_items{{{M}, kind="backup"}} 0+0x300'],
+    ),
     "JobsStuck": (
         30,
         [f'gig_attention_items{{{M}, kind="stuck_job"}} 1+0x300'],

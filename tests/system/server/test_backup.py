@@ -1,51 +1,37 @@
-"""Backups of a running market, and markets restored from them as they were after any event."""
+"""A market survives the loss of its folder."""
 
 from __future__ import annotations
 
 import asyncio
 import json
 import os
-import shlex
 import shutil
-from collections.abc import AsyncIterator, Iterator
+from contextlib import aclosing
 from pathlib import Path
 
-import pytest
+import aiohttp
 from typer.testing import CliRunner, Result
 
-from dispatcher.core.commands import Command
-from dispatcher.core.errors import DispatchError
-from dispatcher.core.times import SECOND, timestamp_us
-from dispatcher.log.backup import BackupError, find_parts, lock_backup, read_parts
-from dispatcher.log.files import write_log
-from dispatcher.log.privacy.retention import apply_retention
-from dispatcher.log.sql import note_rewriting
-from dispatcher.log.store import LogStore
-from dispatcher.market import Market, queries
-from gig.v1 import courier_service_pb2_grpc as courier_rpc
-from gig.v1 import events_pb2 as events_pb
-from gig.v1 import job_service_pb2 as job_service_pb
-from gig.v1 import job_service_pb2_grpc as job_rpc
-from gig.v1 import pay_service_pb2 as pay_pb
-from gig.v1 import pay_service_pb2_grpc as pay_rpc
-from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
-from load_tests.load_generator.processes.server import copy_empty_database, make_scratch_directory
-from load_tests.simulation.busy_market import BusyMarket
+from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Job, JobState, Offer, delivery
+from gig.v1.access_service_pb2 import CreateKeyRequest
+from gig.v1.operations_service_pb2 import AdmitCourierRequest
+from gig.v1.oversight_service_pb2 import ATTENTION_KIND_BACKUP, ATTENTION_KIND_RESTORED
+from gig.v1.pay_service_pb2 import GetStatementRequest
+from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_CANCEL_JOB, EraseMyDataRequest
+from gig.v1.webhook_service_pb2 import ListWebhooksRequest, SetWebhookRequest
+from load_tests.load_generator.people.tokens import Wallet
+from load_tests.load_generator.processes.server import copy_empty_database
 from services.cli.main import app
-from services.worker.privacy.erasures import Erasures, erasure
-from services.worker.recovery import restoring
-from services.worker.recovery.restoring import restore
-from tests.support.hosting import market_host
-from tests.support.kit import MarketHarness, call_by, spec
-from tests.support.poison import valid_day
-from tests.support.signing import plant, signed_channel
-from tests.support.steps import serve
-from tests.support.stream import CourierClient, place_request
+from services.edge.auth.issuing import load_development_issuer
+from tests.support.clients import next_of
+from tests.support.market_folder import MarketFolder, new_market
+from tests.support.processes import metric_of, until
+from tests.support.signing import plant
 from tests.system.in_process import ServerTask
 from tests.system.server.conftest import SPEED, patient_policy
 
-HERE = (1.0, 1.0)
+ROLES = {"olu": "operator", "shop": "client", "eve": "client", "bo": "courier"}
+PHOTO = b"\xff\xd8\xff\xe0" + bytes(100)
 
 
 async def run(*command: str) -> Result:
@@ -58,13 +44,6 @@ async def done(*command: str) -> dict[str, object]:
     return dict(json.loads(outcome.stdout))
 
 
-@pytest.fixture
-def scratch() -> AsyncIterator[Path]:
-    folder = make_scratch_directory()
-    yield folder
-    shutil.rmtree(folder, ignore_errors=True)
-
-
 def server_on(folder: Path) -> ServerTask:
     folder.mkdir(exist_ok=True)
     os.chmod(folder, 0o755)
@@ -73,316 +52,82 @@ def server_on(folder: Path) -> ServerTask:
     return ServerTask(folder, clock_speed=SPEED, policy=str(folder / "patient.toml"))
 
 
-async def test_a_running_market_is_backed_up_and_restored_as_of_any_event(scratch) -> None:
-    live, copy, early, backup = (scratch / name for name in ("live", "copy", "early", "backup"))
-    server = server_on(live)
-    await server.start()
-    async with signed_channel(server.target) as channel:
-        jobs = job_rpc.JobServiceStub(channel)
-        pay = pay_rpc.PayServiceStub(channel)
-        bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
-        await bo.online(HERE)
-        first = await serve(jobs, bo, "ann", HERE)
-        one = await done("backup", str(backup), "--data-dir", str(live))
-        second = (await jobs.PlaceJob(place_request("ben", HERE, 2))).job
-        two = await done("backup", str(backup), "--data-dir", str(live))
-        statement = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
-        bo.cut()
-    await server.stop()
-    assert two["sequence"] > one["sequence"]
-    assert len(list(backup.glob("main-*"))) == 2
-    # A crash during a backup leaves no partial file.
-    (backup / ".main.unfinished.gz").write_bytes(b"half")
+async def deliver(shop: AsyncRiderClient, bo: AsyncCourierClient, photo: bytes) -> Job:
+    """Let a courier deliver a job of a shop with a photo, and take its fare in cash."""
+    spec = delivery("Birch Street 7", "Birch Street 9")
+    spec.pays_cash = True
+    job = await shop.place(spec)
+    pickup = job.stops[0].place.position
 
-    restored = server_on(copy)
-    whole = await done("restore", str(backup), "--data-dir", str(copy))
-    assert (whole["market"], whole["events"], whole["faults"]) == ("main", two["sequence"], 0)
-    await restored.start()
-    async with signed_channel(restored.target) as channel:
-        jobs = job_rpc.JobServiceStub(channel)
-        pay = pay_rpc.PayServiceStub(channel)
-        assert (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=first.job_id))).job == first
-        assert (await jobs.GetJob(job_service_pb.GetJobRequest(job_id=second.job_id))).job.client_id == "ben"
-        again = await pay.GetStatement(pay_pb.GetStatementRequest(worker_id="bo"))
-        assert again.total == statement.total
-        # The restored market recognises earlier requests.
-        assert (await jobs.PlaceJob(place_request("ben", HERE, 2))).job.job_id == second.job_id
-    await restored.stop()
-    checked = await done("log", "check", "--data-dir", str(copy))
-    assert checked["faults"] == 0
-
-    earlier = server_on(early)
-    at = await done("restore", str(backup), "--until", str(one["sequence"]), "--data-dir", str(early))
-    assert at["events"] == one["sequence"]
-    await earlier.start()
-    async with signed_channel(earlier.target) as channel:
-        listed = await job_rpc.JobServiceStub(channel).ListJobs(job_service_pb.ListJobsRequest(client_id="ben"))
-        assert not listed.jobs
-    await earlier.stop()
+    async with aclosing(bo.events()) as events:
+        await bo.go_online((pickup.latitude, pickup.longitude), "bicycle")
+        await bo.accept(await next_of(events, Offer))
+        await next_of(events, Job, job_id=job.job_id, state=JobState.JOB_STATE_ASSIGNED)
+        await bo.arrive(job)
+        await bo.pick_up(job)
+        await bo.add_proof(job, "photo", photo)
+        await bo.complete(job)
+        await next_of(events, Job, job_id=job.job_id, state=JobState.JOB_STATE_COMPLETED)
+    return job
 
 
-async def test_a_restore_prints_the_command_that_serves_the_market_and_another_market_is_announced_as_new(
-    scratch, caplog
-) -> None:
-    backup = scratch / "backup"
-    copy = copy_empty_database(scratch)
-    backup.mkdir()
-    day = valid_day().log
-    write_log(backup / f"my-city-{1:012d}-{len(day):012d}.log.gz", day)
-    restored = await run("restore", str(backup), "--data-dir", str(copy))
-    assert "no photos, signatures, webhooks or push subscriptions" in restored.stdout
-    command = shlex.split(restored.stdout.splitlines()[-1])
-    assert command == ["gig", "serve", "--data-dir", str(copy), "--market", "my-city"]
-    for market_id, warned in (("my-city", False), ("main", True)):
-        server = ServerTask(copy, market=market_id)
-        await server.start()
-        await server.stop()
-        warning = "market 'main' is new and empty. The database also has 'my-city'."
-        assert (warning in caplog.text) == warned
-    checked = await run("log", "check", "--data-dir", str(copy), "--market", "my-city")
-    assert checked.stdout.startswith("Market 'my-city': ")
+async def renew(folder: MarketFolder, token: str) -> dict[str, str]:
+    """Return the response to a device that presents the link of its invitation, or its token."""
+    async with aiohttp.ClientSession(folder.url) as http, http.post("/session/token", data=token) as response:
+        return dict(await response.json())
 
 
-async def test_a_restore_refuses_an_existing_market_and_a_damaged_backup(scratch, server) -> None:
-    backup = scratch / "backup"
-    copy = scratch / "copy"
-    await done("backup", str(backup), "--data-dir", str(server.data_dir))
+async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folder(tmp_path: Path) -> None:
+    backups = tmp_path / "backups"
+    async with new_market("--backups", str(backups)) as folder:
+        folder.edit("gig.toml", "run_prometheus = true", "allow_private_endpoints = true")
+        await folder.server.start()
+        target = folder.server.target
+        wallet = Wallet(load_development_issuer(folder.path / "data"))
+        tokens = {name: wallet.token(role, name) for name, role in ROLES.items()}
+        olu = AsyncOperatorClient(target, "olu", tokens["olu"])
+        shop = AsyncRiderClient(target, "shop", tokens["shop"])
+        async with olu, shop, AsyncCourierClient(target, "bo", tokens["bo"]) as bo:
+            await olu.call(AdmitCourierRequest(operator_id="olu", courier_id="bo", reason="known"))
+            key = (await shop.call(CreateKeyRequest(person_id="shop"))).key
+            await shop.call(SetWebhookRequest(client_id="shop", url="http://127.0.0.1:9/"))
+            job = await olu.job(await deliver(shop, bo, PHOTO))
+            statement = await bo.statement()
 
-    taken = await run("restore", str(backup), "--data-dir", str(server.data_dir))
-    assert taken.exit_code == 1
-    assert "already uses" in taken.stderr
+            async with AsyncRiderClient(target, "eve", tokens["eve"]) as eve:
+                erased_job = await eve.place(delivery("Birch Street 7", "Birch Street 9"))
+                await olu.intervene(INTERVENTION_KIND_CANCEL_JOB, "not needed", job_ids=[erased_job.job_id])
+                pseudonym = (await eve.call(EraseMyDataRequest(person_id="eve"))).pseudonym
+            phone = (await renew(folder, (await olu.invite("cy", ["courier"])).link))["token"]
 
-    copy.mkdir(mode=0o755)
-    copy_empty_database(copy)
-    (part,) = backup.glob("main-*")
-    beyond = await run("restore", str(backup), "--until", "999999999", "--data-dir", str(copy))
-    assert "the last event of the backup" in beyond.stderr
+            await until(lambda: metric_of(folder.server, "gig_backup_timestamp_seconds"))  # the server's own
+            await folder.gig("backup")
+            lost_job = await shop.place(delivery("Birch Street 7", "Birch Street 9"))
+            renewed_phone = (await renew(folder, phone))["token"]
+        await folder.server.stop()
+        settings = (folder.path / "gig.toml").read_text("utf-8")
+        assert "0 faults" in await folder.gig("backup", "--verify")
 
-    whole = part.read_bytes()
-    part.write_bytes(whole[: len(whole) // 2])
-    cut = await run("restore", str(backup), "--data-dir", str(copy))
-    assert cut.exit_code == 1
-    assert f"{part.name}: damaged" in cut.stderr
-    # The partly restored market is not served.
-    with pytest.raises(DispatchError, match="only partly restored"):
-        await ServerTask(copy).start()
+        shutil.rmtree(folder.path)
+        folder.path.mkdir(0o755)
+        assert (await folder.gig("restore", str(backups))).endswith("run:\ngig serve\n")
+        assert (folder.path / "gig.toml").read_text("utf-8") == settings
+        backups.rename(tmp_path / "not-mounted")
+        await folder.server.start()
 
-    part.rename(backup / "main-000000000005-000000000009.log.gz")
-    gap = await run("restore", str(backup), "--data-dir", str(copy))
-    assert "begins with event 5" in gap.stderr
-    assert "holds no backup" in (await run("restore", str(scratch / "empty"), "--data-dir", str(copy))).stderr
+        olu = AsyncOperatorClient(target, "olu", tokens["olu"])
+        async with olu, AsyncRiderClient(target, "shop", key) as shop:
+            assert await olu.job(job) == job
+            assert (await shop.proof(job)).content == PHOTO
+            assert (await olu.call(GetStatementRequest(worker_id="bo"))).lines == statement.lines
+            assert (await olu.job(erased_job)).client_id == pseudonym
+            assert len((await olu.call(ListWebhooksRequest(client_id="shop"))).webhooks) == 1
+            assert "new invitation" in str(await renew(folder, renewed_phone))
 
+            new_job = await shop.place(delivery("Birch Street 7", "Birch Street 9"))
+            assert new_job.number == lost_job.number + 10_000
 
-async def test_a_backup_fails_while_any_of_its_files_is_damaged(scratch, postgres, pool) -> None:
-    command = "backup", str(scratch), "--market", "decayed", "--database-url", postgres.dsn
-    harness = MarketHarness()
-    store = LogStore(pool, "decayed")
-    harness.assign()
-    await store.acquire()
-    for events in (harness.log[:2], harness.log[2:4], harness.log[4:-1]):
-        await store.append(events)
-        await done(*command)
-    await store.append(harness.log[-1:])
-    for part in find_parts(scratch):
-        whole = part.path.read_bytes()
-        for damaged in (b"", whole[:-1], whole[:-20] + bytes([whole[-20] ^ 0xFF]) + whole[-19:]):
-            part.path.write_bytes(damaged)
-            failed = await run(*command)
-            assert failed.exit_code == 1
-            assert part.path.name in failed.stderr
-            assert "back up into a new folder" in failed.stderr
-        part.path.write_bytes(whole)
-    assert (await done(*command))["added"] == 0, "the first failed run has saved the new event"
-
-
-async def test_only_their_owner_can_read_backups_and_exports(scratch, server) -> None:
-    (scratch / ".main.unfinished.gz").touch(0o644)
-    await done("backup", str(scratch), "--data-dir", str(server.data_dir))
-    await done("log", "export", str(scratch / "export.log.gz"), "--data-dir", str(server.data_dir))
-    assert [file.stat().st_mode & 0o777 for file in scratch.glob("*.log.gz")] == [0o600, 0o600]
-
-
-async def test_only_one_backup_at_a_time_writes_to_a_folder(scratch, server) -> None:
-    backup = scratch / "backup"
-    with lock_backup(backup, "main"):
-        second = await run("backup", str(backup), "--data-dir", str(server.data_dir))
-    assert second.exit_code == 1
-    assert "another process is writing a backup of market 'main'" in second.stderr
-    written = await done("backup", str(backup), "--data-dir", str(server.data_dir))
-    assert written["added"] == written["sequence"] > 0
-
-
-async def test_a_restore_that_failed_at_any_event_can_be_repeated(pool, monkeypatch) -> None:
-    harness = MarketHarness()
-    harness.assign()
-    log = harness.log
-
-    def damaged(written: int) -> Iterator[events_pb.Event]:
-        yield from log[:written]
-        raise BackupError("damaged")
-
-    monkeypatch.setattr(restoring, "BATCH_SIZE", 2)
-    for written in 0, 5, 3:
-        with pytest.raises(BackupError):
-            await restore(pool, "repeated", damaged(written))
-    verifier = await restore(pool, "repeated", iter(log))
-    assert (verifier.events, verifier.violation_count) == (len(log), 0)
-
-
-async def test_a_backup_after_an_erasure_replaces_the_files_with_the_persons_data(scratch, postgres, pool) -> None:
-    folder = scratch / "backup"
-    person = "somebody-to-erase"
-    command = "backup", str(folder), "--market", "erased", "--database-url", postgres.dsn
-    host = market_host(pool, "erased")
-    await host.start()
-    erasures = Erasures(host.erasure_parts, postgres.dsn)
-
-    for job_id, client in (("one", person), ("two", "ann")):
-        placed = Command(
-            PlaceJobRequest(client_id=client, spec=spec()), item_id=job_id, request_key=call_by(client, job_id)
-        )
-        await host.runtime.submit(placed, Market.snapshot)
-        await host.runtime.submit(Command(CancelJobRequest(job_id=job_id, client_id=client)), Market.snapshot)
-        assert (await done(*command))["replaces_earlier"] is False
-    earlier = [(part.path, part.path.read_bytes()) for part in find_parts(folder)]
-    assert len(earlier) == 2
-
-    request = call_by(person, "e", method="TransparencyService/EraseMyData")
-    pseudonym = (await erasures.erase(request, person)).pseudonym
-    after = await done(*command)
-    assert after["replaces_earlier"] is True
-    assert after["added"] == after["sequence"]
-    (whole,) = find_parts(folder)
-    assert (whole.first, whole.last) == (1, after["sequence"])
-
-    assert "Kept 2 replaced files" in (await run(*command)).stdout
-    assert [(path, path.read_bytes()) for path, _ in earlier] == earlier
-
-    await host.runtime.submit(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="three"), Market.snapshot)
-    assert (await done(*command, "--delete-replaced"))["replaces_earlier"] is False
-    assert sorted(folder.glob("erased-*")) == [part.path for part in find_parts(folder)]
-    assert len(find_parts(folder)) == 2
-
-    await erasures.stop()
-    await host.stop()
-
-    events = list(read_parts(find_parts(folder)))
-    assert not any(person.encode() in event.SerializeToString() for event in events)
-    assert queries.job(Market.replay(events), "one").client_id == pseudonym
-    assert (await restore(pool, "erased-restored", iter(events))).violation_count == 0
-
-
-async def test_a_backup_during_an_erasure_replaces_the_earlier_files(scratch, postgres, pool, monkeypatch) -> None:
-    """The log is already rewritten, and the tables are not."""
-    command = "backup", str(scratch / "backup"), "--market", "erasing", "--database-url", postgres.dsn
-    host = market_host(pool, "erasing")
-    await host.start()
-    await host.runtime.submit(Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="one"), Market.snapshot)
-    await host.runtime.submit(Command(CancelJobRequest(job_id="one", client_id="ann")), Market.snapshot)
-    await done(*command)
-    reached = asyncio.Event()
-    go_on = asyncio.Event()
-
-    async def wait(*_: object) -> None:
-        reached.set()
-        await go_on.wait()
-
-    monkeypatch.setattr(erasure, "erase_from_tables", wait)
-    erasures = Erasures(host.erasure_parts, postgres.dsn)
-    request = call_by("ann", "e", method="TransparencyService/EraseMyData")
-    under_way = asyncio.create_task(erasures.erase(request, "ann"))
-    await reached.wait()
-    assert (await done(*command))["replaces_earlier"] is True
-    go_on.set()
-    await under_way
-    await erasures.stop()
-    await host.stop()
-
-
-async def test_a_backup_of_a_rewritten_log_without_new_events_overwrites_nothing(scratch, postgres, pool) -> None:
-    command = "backup", str(scratch / "backup"), "--market", "rewritten", "--database-url", postgres.dsn
-    harness = MarketHarness()
-    store = LogStore(pool, "rewritten")
-    await store.acquire()
-    await store.append(harness.log)
-    await done(*command)
-    await note_rewriting(pool, "rewritten", len(harness.log) + 1)
-    assert (await done(*command))["added"] == 0
-
-
-async def test_a_backup_refuses_the_folder_of_another_history(scratch, postgres, pool) -> None:
-    """A market that was restored to an earlier event has another history from then on."""
-    folder = scratch / "backup"
-    restored = MarketHarness()
-    restored.assign()
-    for market_id, seconds in (("first", 5), ("second", 6)):
-        harness = MarketHarness.after(restored.log)
-        harness.wait(seconds)
-        harness.place("another")
-        store = LogStore(pool, market_id)
-        await store.acquire()
-        await store.append(harness.log)
-    command = "backup", str(folder), "--database-url", postgres.dsn, "--market"
-    await done(*command, "first")
-    (part,) = find_parts(folder)
-    part.path.rename(folder / part.path.name.replace("first", "second"))
-    refused = await run(*command, "second")
-    assert refused.exit_code == 1
-    assert "Back up into a new folder" in refused.stderr
-    assert len(find_parts(folder)) == 1
-
-
-async def test_a_backup_after_the_rounding_of_newer_positions_replaces_the_earlier_files(
-    scratch, postgres, pool
-) -> None:
-    """The log holds differences of positions, so newer events no longer fit the exact ones of the earlier files."""
-    command = "backup", str(scratch / "backup"), "--market", "rounded", "--database-url", postgres.dsn
-    harness = MarketHarness()
-    harness.assign()
-    store = LogStore(pool, "rounded")
-    await store.acquire()
-    half = len(harness.log) // 2
-    await store.append(harness.log[:half])
-    await done(*command)
-    await store.append(harness.log[half:])
-    privacy = policy_pb.PrivacyPolicy(coarse_decimals=2)
-    privacy.coarsen_after.FromSeconds(3600)
-    assert await apply_retention(pool, "rounded", privacy, harness.now + 7200 * SECOND, {"bo": 1}) == {
-        "coarse": len(harness.log)
-    }
-    written = await done(*command)
-    assert (written["replaces_earlier"], written["added"]) == (True, len(harness.log))
-    assert (await done(*command))["added"] == 0
-
-
-async def test_a_backup_fits_the_log_although_old_positions_are_rounded_after_it(scratch, postgres, pool) -> None:
-    """The first position of each courier after the rounded ones makes up for the difference. It can be a new event."""
-    log = BusyMarket(couriers=8, jobs_an_hour=60.0, hours=0.5).run()
-    half = len(log) // 2
-    numbers = {
-        event.courier_online.courier_id: event.courier_online.courier_number
-        for event in log
-        if event.HasField("courier_online")
-    }
-    privacy = policy_pb.PrivacyPolicy(coarse_decimals=2)
-    privacy.coarsen_after.FromSeconds(3600)
-
-    for old in (half // 2, half - 3, half - 1, half):
-        name = f"rounded-{old}"
-        command = "backup", str(scratch / name), "--market", name, "--database-url", postgres.dsn
-        store = LogStore(pool, name)
-        await store.acquire()
-        await store.append(log[:half])
-        await done(*command)
-
-        await store.append(log[half:])
-        await apply_retention(pool, name, privacy, timestamp_us(log[old].time) + 3600 * SECOND, numbers)
-        await done(*command)
-
-        restored = Market.replay(read_parts(find_parts(scratch / name)))
-        live = Market.replay(log)
-        online = queries.online_couriers(live)
-        for found, expected in zip(
-            *(queries.logged_positions_e7(one, online) for one in (restored, live)), strict=True
-        ):
-            assert (found == expected).all()
+            sentences = {item.kind: item.sentence async for item in olu.attention()}
+            assert "repeat its erasures and sign-outs" in sentences[ATTENTION_KIND_RESTORED]
+            assert "mount its disk" in sentences[ATTENTION_KIND_BACKUP]
+            assert await metric_of(folder.server, "gig_backup_failed") == 1

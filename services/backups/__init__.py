@@ -1,0 +1,1 @@
+"""Back up a server's database and files into a folder, each hour or by hand, and restore them."""

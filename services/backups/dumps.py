@@ -1,0 +1,88 @@
+"""Write a database to a file with pg_dump, and load it with pg_restore and psql."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import islice
+from pathlib import Path
+from typing import Any
+from urllib.parse import unquote
+
+from dispatcher.log.backup import BackupError
+from services.addresses import index as address_index
+from services.runtime.process import end_with_parent
+
+# Photos lie beside the dumps. A server loads the addresses from the map's file.
+TABLES_WITHOUT_ROWS = ("proof_file", "address_index", "address_market", *address_index.TABLES)
+# The output of pg_restore begins with its settings, within this many lines.
+HEADER_LINES = 30
+# Since version 17, pg_restore writes this setting, which earlier servers refuse.
+NEW_SETTING = b"SET transaction_timeout"
+
+
+def write_dump(programs: Path, dsn: str, snapshot: str, file: Path) -> None:
+    """Dump a database as an exported snapshot shows it. Raises BackupError."""
+    options = [f"--exclude-table-data={table}" for table in TABLES_WITHOUT_ROWS]
+    options += ["--format=custom", f"--snapshot={snapshot}"]
+    with file.open("wb") as output, _run(programs / "pg_dump", options, dsn, stdout=output):
+        pass
+
+
+def load_dump(programs: Path, dsn: str, file: Path, *, before: str, after: str) -> None:
+    """Load a dump in one transaction, between the statements ``before`` and ``after``. Raises BackupError."""
+    restore_options = ["--no-owner", "--no-privileges", "--no-comments", "--no-tablespaces", "--file=-", str(file)]
+    # A terse error does not quote rows, which hold personal data.
+    psql_options = ["--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", "--set=VERBOSITY=terse"]
+
+    with (
+        _run(programs / "psql", psql_options, dsn, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as psql,
+        suppress(BrokenPipeError),  # psql has failed, and its own message says why
+    ):
+        assert psql.stdin is not None, "it is a pipe"
+        psql.stdin.write(f"BEGIN; SET LOCAL client_min_messages = error; {before};\n".encode())
+
+        with _run(programs / "pg_restore", restore_options, stdout=subprocess.PIPE) as pg_restore:
+            assert pg_restore.stdout is not None, "it is a pipe"
+            header = islice(pg_restore.stdout, HEADER_LINES)
+            psql.stdin.writelines(line for line in header if not line.startswith(NEW_SETTING))
+            shutil.copyfileobj(pg_restore.stdout, psql.stdin)
+
+        psql.stdin.write(f"RESET search_path; {after}; COMMIT;\n".encode())
+
+
+def split_password(dsn: str) -> tuple[str, str]:
+    """Return the URL of a database without its password, and the password."""
+    if match := re.fullmatch(r"(\w+://[^:@/?]*):([^/?]*)(@.*)", dsn):
+        return match[1] + match[3], unquote(match[2])
+    if match := re.fullmatch(r"(.*[?&])password=([^&]*)&?(.*)", dsn):
+        return (match[1] + match[3]).rstrip("?&"), unquote(match[2])
+    return dsn, ""
+
+
+@contextmanager
+def _run(program: Path, options: list[str], dsn: str = "", **streams: Any) -> Iterator[subprocess.Popen[bytes]]:
+    """Run a program during the block, and wait for its end. Raise BackupError with its message if it fails."""
+    # Other users of the machine can read a command line, but not its environment.
+    url, password = split_password(dsn)
+    environment = os.environ | {"PGPASSWORD": password} if password else None
+    command = [str(program), *options]
+    if url:
+        command += ["--no-password", f"--dbname={url}"]
+
+    with tempfile.TemporaryFile() as errors:
+        end_with_us = end_with_parent(signal.SIGKILL)
+        with subprocess.Popen(command, env=environment, stderr=errors, preexec_fn=end_with_us, **streams) as process:
+            yield process
+            process.communicate()
+
+        if process.returncode:
+            errors.seek(0)
+            message = " ".join(errors.read().decode(errors="replace").split())
+            raise BackupError(f"{program.name} ended with code {process.returncode}: {message}")

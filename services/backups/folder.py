@@ -1,0 +1,141 @@
+"""The folder of backups: what it holds, how it is checked, and which backups stay.
+
+::
+
+    .gig-backups             shows that the disk is mounted; a writer locks it
+    2031-05-16T140000Z/      one backup, named by its time in UTC
+        manifest.json        with its checksum in manifest.sha256
+        database.dump
+        market/gig.toml      files of the market's folder
+        data/…               files of the data directory
+    files/<SHA-256>          photos and maps, which all backups share
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import NamedTuple
+
+from pydantic import BaseModel
+
+from dispatcher.log.backup import BackupError
+
+MARKER = ".gig-backups"
+MANIFEST = "manifest.json"
+MANIFEST_CHECKSUM = "manifest.sha256"
+DUMP = "database.dump"
+SHARED = "files"
+# The name of a saved file begins with the folder that it belongs to.
+MARKET_FILES = "market"
+DATA_FILES = "data"
+NAME_FORMAT = "%Y-%m-%dT%H%M%SZ"
+NAME_PATTERN = "[0-9][0-9][0-9][0-9]-[0-9][0-9]-[0-9][0-9]T[0-9][0-9][0-9][0-9][0-9][0-9]Z"
+
+KEEP_ALL = timedelta(days=1)
+# Erased data leaves the backups within this time.
+KEEP_DAILY = timedelta(days=30)
+
+
+class SavedLog(BaseModel):
+    """The log of a market in a backup. The time of its first event distinguishes markets with the same id."""
+
+    first_time: datetime
+    last_time: datetime
+    last_sequence: int
+
+
+class Photo(NamedTuple):
+    """A row of the table proof_file. ``checksum`` names the shared file with its content."""
+
+    market_id: str
+    job_id: str
+    sha256: str
+    time: datetime
+    checksum: str
+
+
+class Manifest(BaseModel):
+    """What a backup holds.
+
+    Attributes:
+        version: The version of gig-dispatch that wrote it.
+        migration: The last migration of the database.
+        pg_dump: The major version of the program that wrote the dump.
+        logs: By market.
+        files: The checksum of each file in the backup's own folder, by name.
+        shared_files: The same for the files that lie in the shared folder.
+        paths: For each setting that names a file, the name under which it is saved.
+    """
+
+    time: datetime
+    version: str
+    migration: int
+    pg_dump: int
+    logs: dict[str, SavedLog]
+    files: dict[str, str]
+    shared_files: dict[str, str]
+    paths: dict[str, str]
+    photos: list[Photo]
+
+    @property
+    def shared_checksums(self) -> set[str]:
+        """Return the names of the files that the backup needs in the shared folder."""
+        return {*self.shared_files.values(), *(photo.checksum for photo in self.photos)}
+
+
+def select_kept(times: Collection[datetime], now: datetime) -> set[datetime]:
+    """Return the backups that stay: the newest, all of the last day, and the last of each day for 30 days."""
+    last_of_day = {time.date(): time for time in sorted(times)}
+    daily = {time for time in last_of_day.values() if now - time < KEEP_DAILY}
+    recent = {time for time in times if now - time < KEEP_ALL}
+    return {max(times), *daily, *recent}
+
+
+def list_backups(folder: Path) -> list[Path]:
+    """Return the complete backups in a folder, the oldest first."""
+    return sorted(folder.glob(NAME_PATTERN))
+
+
+def parse_backup_time(backup: Path) -> datetime:
+    """Return the time in the name of a backup."""
+    return datetime.strptime(backup.name, NAME_FORMAT).replace(tzinfo=UTC)
+
+
+def compute_checksum(file: Path) -> str:
+    """Return the SHA-256 of a file, or an empty string if there is no such file."""
+    if not file.is_file():
+        return ""
+    with file.open("rb") as content:
+        return hashlib.file_digest(content, "sha256").hexdigest()
+
+
+def read_manifest(backup: Path) -> Manifest | None:
+    """Return the manifest of a backup, or None if it is damaged or missing."""
+    checksum = compute_checksum(backup / MANIFEST)
+    checksum_file = backup / MANIFEST_CHECKSUM
+    if not checksum or not checksum_file.is_file() or checksum_file.read_bytes() != checksum.encode():
+        return None
+    return Manifest.model_validate_json((backup / MANIFEST).read_bytes())
+
+
+def read_newest_manifest(folder: Path) -> Manifest | None:
+    """Return the newest manifest that is not damaged, if there is one."""
+    return next(filter(None, map(read_manifest, reversed(list_backups(folder)))), None)
+
+
+def check_backup(backup: Path) -> Manifest:
+    """Return the manifest of a backup. Raise BackupError if it, the dump or another of its own files is damaged."""
+    manifest = read_manifest(backup)
+    damaged = [MANIFEST]
+    if manifest is not None:
+        damaged = [name for name, checksum in manifest.files.items() if compute_checksum(backup / name) != checksum]
+        if not damaged:
+            return manifest
+
+    remedy = "Replace it with a good copy"
+    if earlier := [other for other in list_backups(backup.parent) if other < backup]:
+        remedy += f", or use the backup before it: gig restore {earlier[-1]}"
+    raise BackupError(f"{backup / damaged[0]} is damaged or missing. {remedy}")

@@ -1,0 +1,96 @@
+"""The backups that a server makes: one each hour, and one before an upgrade."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from importlib.metadata import version
+from pathlib import Path
+
+from prometheus_client import CollectorRegistry, Gauge
+
+from dispatcher.log.backup import BackupError
+from dispatcher.log.connecting import Connector
+from dispatcher.log.sql import load_migrations
+from services.backups.folder import read_newest_manifest
+from services.backups.writing import fetch_logs, write_backup
+from services.local.postgres_programs import ProgramsMissing
+from services.runtime.logs import redact_error
+from services.runtime.metrics import BackupStatus
+from services.runtime.settings import Settings
+from services.runtime.warm_process import run_in_child
+
+log = logging.getLogger(__name__)
+
+# All in wall seconds.
+EVERY_S = 3600.0
+RETRY_S = 300.0
+# A disk that hangs delays the start of a server by this long.
+READ_LIMIT_S = 10.0
+
+
+class BackupSchedule:
+    """Makes the backups of a server in child processes. A failure changes only ``status`` and the metrics."""
+
+    def __init__(self, folder: Path, settings: Settings, dsn: str, registry: CollectorRegistry) -> None:
+        self._arguments = folder, settings, dsn
+        self._folder = folder
+        self._dsn = dsn
+        self.status = BackupStatus()
+
+        text = "Unix time of the newest backup, or 0 if there is none"
+        Gauge("gig_backup_timestamp_seconds", text, registry=registry).set_function(lambda: self.status.newest_s)
+        text = "1 if the last attempt to back up has failed"
+        Gauge("gig_backup_failed", text, registry=registry).set_function(lambda: bool(self.status.failure))
+
+    async def back_up_before_upgrade(self) -> None:
+        """Back up, unless the database is new or this version has made the newest backup. Call it before migrating."""
+        try:
+            newest = await asyncio.wait_for(asyncio.to_thread(read_newest_manifest, self._folder), READ_LIMIT_S)
+        except (OSError, ValueError):  # the first hourly backup reports it
+            return
+
+        if newest is not None:
+            self.status.newest_s = newest.time.timestamp()
+            if (newest.version, newest.migration) == (version("gig-dispatch"), load_migrations()[-1][0]):
+                return
+
+        connection = await Connector(self._dsn).connect()
+        try:
+            has_markets = bool(await fetch_logs(connection))
+        finally:
+            await connection.close()
+
+        if has_markets:
+            log.info("backing up to %s before this version changes the database", self._folder)
+            await self._back_up()
+
+    async def keep_backing_up(self) -> None:
+        """Back up whenever the newest backup is an hour old, until cancelled."""
+        while True:
+            await asyncio.sleep(min(self.status.newest_s + EVERY_S - time.time(), EVERY_S))
+            await self._back_up()
+            if self.status.failure:
+                await asyncio.sleep(RETRY_S)
+
+    async def _back_up(self) -> None:
+        began_s = time.time()
+        try:
+            self.status.failure = await run_in_child(_try_backup, *self._arguments)
+        except Exception as error:  # dispatch must go on
+            self.status.failure = redact_error(error)
+
+        if self.status.failure:
+            log.error("the backup has failed: %s", self.status.failure)
+        else:
+            self.status.newest_s = began_s
+
+
+def _try_backup(folder: Path, settings: Settings, dsn: str) -> str:
+    """Back up, and return why it has failed, or an empty string."""
+    try:
+        asyncio.run(write_backup(folder, settings, dsn))
+    except (BackupError, ProgramsMissing, OSError) as error:
+        return str(error) or type(error).__name__
+    return ""

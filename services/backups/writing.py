@@ -1,0 +1,278 @@
+"""Add a backup to a folder, and delete those that are no longer kept."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shlex
+import shutil
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from importlib.metadata import version
+from pathlib import Path
+
+from dispatcher.log.backup import BackupError
+from dispatcher.log.connecting import Connector
+from dispatcher.log.sql import Connection, query, transaction
+from geo.travel.roads.files import get_network_folder
+from services.addresses.index import get_addresses_path
+from services.backups.dumps import write_dump
+from services.backups.folder import (
+    DATA_FILES,
+    DUMP,
+    MANIFEST,
+    MANIFEST_CHECKSUM,
+    MARKER,
+    MARKET_FILES,
+    NAME_FORMAT,
+    SHARED,
+    Manifest,
+    Photo,
+    SavedLog,
+    compute_checksum,
+    list_backups,
+    parse_backup_time,
+    read_manifest,
+    read_newest_manifest,
+    select_kept,
+)
+from services.edge.auth.issuing import JWKS_FILE, KEY_FILE
+from services.local.postgres_programs import find_client_programs
+from services.local.roads import get_street_tiles_path
+from services.runtime.market_settings import resolve_market_settings
+from services.runtime.settings import FILE, Settings
+
+# The file in the data directory that lists the folders which have got a marker.
+KNOWN_FOLDERS = "backup-folders.txt"
+# A backup has this name while it is written or deleted.
+UNFINISHED = ".unfinished"
+# The settings that name files, besides those of the map.
+FILE_SETTINGS = ("policy", "zones", "markets", "token_keys", "tls_certificate", "tls_key", "tls_client_ca")
+MAP_SETTINGS = ("roads", "map_tiles")
+# Files in the market's folder that are saved even if no setting names them.
+FILE_PATTERNS = ("*.toml", "*.geojson", "*.pem", "*.py")
+MAP_PATTERNS = ("*.osm.pbf",)
+
+
+async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path, Manifest]:
+    """Back up the database ``dsn`` and the files of the settings, and then thin out the folder. It blocks its thread.
+
+    Raises:
+        BackupError: The folder is missing or another market's, or the database has no market.
+        ProgramsMissing: This machine has no pg_dump for the database.
+    """
+    prepare_folder(folder, settings.data_dir)
+    with _lock(folder) as draft:
+        manifest = await _write_draft(draft, settings, dsn)
+        (draft / MANIFEST).write_text(manifest.model_dump_json(), "utf-8")
+        (draft / MANIFEST_CHECKSUM).write_text(compute_checksum(draft / MANIFEST), "utf-8")
+        for path in (*draft.rglob("*"), draft, folder / SHARED):
+            _seal(path)
+
+        # The names stay in order, also if the clock goes back.
+        later_times = [parse_backup_time(backup) + timedelta(seconds=1) for backup in list_backups(folder)]
+        backup = draft.rename(folder / max([manifest.time, *later_times]).strftime(NAME_FORMAT))
+        _sync(folder)
+
+        _thin_out(folder, manifest.time)
+    return backup, manifest
+
+
+def prepare_folder(folder: Path, data_dir: Path) -> None:
+    """Create and mark a new folder for backups. Raise BackupError if its disk does not seem to be mounted."""
+    record = data_dir / KNOWN_FOLDERS
+    known_folders = record.read_text("utf-8-sig").splitlines() if record.exists() else []
+    name = os.path.abspath(folder)
+
+    if not (folder / MARKER).exists():
+        if name in known_folders:
+            raise BackupError(
+                f"{folder} is no longer the folder of the backups: mount its disk. To begin again without the earlier "
+                f"backups, create the folder and run: touch {shlex.quote(str(folder / MARKER))}"
+            )
+        if not folder.parent.is_dir():
+            raise BackupError(f"{folder.parent} does not exist: mount its disk, or create it")
+        folder.mkdir(0o700, exist_ok=True)
+        (folder / MARKER).touch(0o600)
+
+    if name not in known_folders:
+        data_dir.mkdir(parents=True, exist_ok=True)
+        record.write_text("\n".join([*known_folders, name]) + "\n", "utf-8")
+
+
+@contextmanager
+def _lock(folder: Path) -> Iterator[Path]:
+    """Wait for other writers of a folder, and yield an empty draft of a backup. Delete the draft if it remains."""
+    draft = folder / UNFINISHED
+    with (folder / MARKER).open("ab") as marker:
+        fcntl.flock(marker, fcntl.LOCK_EX)
+        shutil.rmtree(draft, ignore_errors=True)  # left by a process that was killed
+        draft.mkdir(0o700)
+        (folder / SHARED).mkdir(0o700, exist_ok=True)
+        try:
+            yield draft
+        finally:
+            shutil.rmtree(draft, ignore_errors=True)
+
+
+async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
+    """Write the dump and the files, and return their manifest. The dump and the photos show the same moment."""
+    time = datetime.now(UTC)
+    connection = await Connector(dsn).connect()
+    try:
+        async with transaction(connection, isolation="repeatable_read", readonly=True):
+            await connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
+            logs = await fetch_logs(connection)
+            _check_owner(draft.parent, logs)
+
+            programs, pg_dump = find_client_programs(connection.get_server_version().major, settings.postgres_bin)
+            write_dump(programs, dsn, await connection.fetchval("SELECT pg_export_snapshot()"), draft / DUMP)
+            photos = await _save_photos(connection, draft)
+            migration = await connection.fetchval("SELECT max(number) FROM migration")
+    finally:
+        await connection.close()
+
+    files, maps = _list_files(settings)
+    for name, source in files.items():
+        (draft / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(source, draft / name)
+
+    paths = {name: _find_path(settings, name) for name in (*FILE_SETTINGS, *MAP_SETTINGS)}
+    return Manifest(
+        time=time,
+        version=version("gig-dispatch"),
+        migration=migration,
+        pg_dump=pg_dump,
+        logs=logs,
+        files={name: compute_checksum(draft / name) for name in (DUMP, *files)},
+        shared_files={name: _save_map_file(source, draft) for name, source in maps.items()},
+        paths={name: _name_file(path, settings) for name, path in paths.items() if path},
+        photos=photos,
+    )
+
+
+async def fetch_logs(connection: Connection) -> dict[str, SavedLog]:
+    """Return the logs of the markets that can be served, by id. The database may have no tables yet."""
+    if await connection.fetchval("SELECT to_regclass('market')") is None:
+        return {}
+    return {row["market_id"]: SavedLog(**row) for row in await connection.fetch(query("backup_logs"))}
+
+
+def _check_owner(folder: Path, logs: Mapping[str, SavedLog]) -> None:
+    """Raise BackupError unless there is a market, and the folder is new or has one of these markets."""
+    if not logs:
+        raise BackupError("this database has no market to back up: start the server once, or correct the settings")
+
+    newest = read_newest_manifest(folder)
+    if newest is None:
+        return
+    if not any(log.first_time == logs[name].first_time for name, log in newest.logs.items() if name in logs):
+        raise BackupError(f"{folder} holds the backups of another market: restore them, or choose another folder")
+
+
+# --- Shared files. Each backup reads them, so that it replaces a damaged one instead of depending on it.
+
+
+async def _save_photos(connection: Connection, draft: Path) -> list[Photo]:
+    photos = []
+    for market_id, job_id, sha256, time in await connection.fetch(query("backup_proof_files")):
+        checksum = sha256
+        if compute_checksum(draft.parent / SHARED / sha256) != sha256:
+            (draft / SHARED).write_bytes(await connection.fetchval(query("proof_file"), market_id, job_id, sha256))
+            checksum = _share(draft / SHARED)
+        photos.append(Photo(market_id, job_id, sha256, time, checksum))
+    return photos
+
+
+def _save_map_file(source: Path, draft: Path) -> str:
+    checksum = compute_checksum(source)
+    if compute_checksum(draft.parent / SHARED / checksum) == checksum:
+        return checksum
+    return _share(shutil.copyfile(source, draft / SHARED))
+
+
+def _share(file: Path) -> str:
+    """Move a file from a draft into the shared folder, and return its checksum."""
+    checksum = compute_checksum(file)
+    _seal(file)
+    file.replace(file.parent.parent / SHARED / checksum)
+    return checksum
+
+
+def _seal(path: Path) -> None:
+    """Close a file or folder to other users, and write it to the disk."""
+    path.chmod(0o700 if path.is_dir() else 0o600)
+    _sync(path)
+
+
+def _sync(path: Path) -> None:
+    handle = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(handle)
+    finally:
+        os.close(handle)
+
+
+def _thin_out(folder: Path, now: datetime) -> None:
+    """Delete the backups that are no longer kept, and the shared files that only they name."""
+    backups = {parse_backup_time(backup): backup for backup in list_backups(folder)}
+    kept_times = select_kept(backups, now)
+
+    needed: set[str] = set()
+    for time, backup in backups.items():
+        if time not in kept_times:
+            shutil.rmtree(backup.rename(folder / UNFINISHED))
+        elif manifest := read_manifest(backup):
+            needed |= manifest.shared_checksums
+
+    for file in (folder / SHARED).glob("[0-9a-f]" * 64):
+        if file.name not in needed:
+            file.unlink()
+
+
+# --- The files of the settings
+
+
+def _list_files(settings: Settings) -> tuple[dict[str, Path], dict[str, Path]]:
+    """Return the small files and the files of the map, each by its name in a backup."""
+    files = [settings.data_dir / name for name in (KEY_FILE, JWKS_FILE, KNOWN_FOLDERS)]
+    maps: list[Path] = []
+    for market in (settings, *resolve_market_settings(settings).values()):
+        files += filter(None, (_find_path(market, name) for name in FILE_SETTINGS))
+        if market.map_tiles:
+            maps.append(market.map_tiles)
+        if roads := market.roads_path:
+            maps += [*get_network_folder(roads).rglob("*"), get_street_tiles_path(roads), get_addresses_path(roads)]
+
+    settings_file = {}
+    if settings.file:
+        settings_file[f"{MARKET_FILES}/{FILE}"] = settings.file
+        files += [path for pattern in FILE_PATTERNS for path in settings.file.parent.glob(pattern)]
+        maps += [path for pattern in MAP_PATTERNS for path in settings.file.parent.glob(pattern)]
+
+    def by_name(paths: list[Path]) -> dict[str, Path]:
+        return {_name_file(path, settings): path for path in paths if path.is_file()}
+
+    return by_name(files) | settings_file, by_name(maps)
+
+
+def _find_path(settings: Settings, name: str) -> Path | None:
+    """Return the path that a setting holds, or None if it is unset, a URL or the name of a preset."""
+    value = getattr(settings, name)
+    if name == "policy" and os.path.isfile(value):
+        return Path(value)
+    return value if isinstance(value, Path) else None
+
+
+def _name_file(path: Path, settings: Settings) -> str:
+    """Return the name of a file in a backup. A file from outside the market's folder returns in the data directory."""
+    absolute = Path(os.path.abspath(path))
+    roots = {DATA_FILES: settings.data_dir}
+    if settings.file:
+        roots[MARKET_FILES] = settings.file.parent
+
+    for prefix, root in roots.items():
+        if absolute.is_relative_to(os.path.abspath(root)):
+            return str(prefix / absolute.relative_to(os.path.abspath(root)))
+    return f"{DATA_FILES}/restored{absolute}"

@@ -1,0 +1,236 @@
+"""Backups of an operator's own PostgreSQL that are damaged, interrupted or on a missing disk, and their restores."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import secrets
+import shutil
+from collections.abc import AsyncIterator
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import asyncpg
+import pytest
+from prometheus_client import CollectorRegistry
+from typer.testing import CliRunner, Result
+
+from dispatcher.core.errors import RestoreUnfinished
+from dispatcher.log import proof_files
+from dispatcher.log.backup import BackupError
+from dispatcher.log.store import LogStore, open_pool
+from gig.v1.events_pb2 import Event
+from services.backups import restoring, schedule, writing
+from services.backups.dumps import split_password
+from services.backups.folder import list_backups
+from services.cli.main import app
+from services.local.postgres import EmbeddedPostgres
+from services.runtime.settings import resolve
+from services.worker.recovery.restoring import restore
+from tests.support.kit import MarketHarness
+
+PHOTO = b"a door"
+PHOTO_SHA256 = hashlib.sha256(PHOTO).hexdigest()
+
+
+@dataclass
+class Site:
+    """A market's folder with its own database, in which one job has a photo, and a folder for backups."""
+
+    postgres: EmbeddedPostgres
+    root: Path
+    log: list[Event]
+    job_id: str
+    dsn: str = ""
+    databases: list[str] = field(default_factory=list)
+
+    @property
+    def backups(self) -> Path:
+        return self.root / "backups"
+
+    async def create_database(self) -> str:
+        name = f"backups_{secrets.token_hex(4)}"
+        self.databases.append(name)
+        await self.execute(f"CREATE DATABASE {name}", self.postgres.dsn)
+        return self.postgres.dsn.replace("/postgres?", f"/{name}?")
+
+    async def gig(self, *arguments: object) -> Result:
+        return await asyncio.to_thread(CliRunner().invoke, app(), [*map(str, arguments)])
+
+    async def back_up(self, *options: object) -> Result:
+        return await self.gig("backup", "--config", self.root / "market/gig.toml", *options)
+
+    async def execute(self, statement: str, dsn: str = "") -> None:
+        connection = await asyncpg.connect(dsn or self.dsn)
+        await connection.execute(statement)
+        await connection.close()
+
+    def read_backups(self) -> dict[Path, bytes]:
+        return {path: path.read_bytes() for path in self.backups.rglob("*") if path.is_file()}
+
+
+@pytest.fixture
+async def site(postgres: EmbeddedPostgres, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Site]:
+    """Yield a site with one backup. The current folder is empty."""
+    harness = MarketHarness()
+    harness.assign()
+    job_id = next(event.job_placed.job.job_id for event in harness.log if event.HasField("job_placed"))
+    site = Site(postgres, tmp_path, harness.log, job_id)
+    site.dsn = await site.create_database()
+    async with await open_pool(site.dsn, 2) as pool:
+        await restore(pool, "main", harness.log)
+        await proof_files.save(pool, "main", job_id, PHOTO_SHA256, PHOTO, harness.now)
+
+    for name in ("market", "new"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "zones.json").write_text("outside", "utf-8")
+    settings = f'data_dir = "data"\ndatabase_url = "{site.dsn}"\nbackups = "{site.backups}"\nzones = "../zones.json"\n'
+    (tmp_path / "market/gig.toml").write_text(settings, "utf-8")
+    monkeypatch.chdir(tmp_path / "new")
+
+    done = await site.back_up()
+    assert done.exit_code == 0, done.output
+    yield site
+
+    for name in site.databases:
+        await site.execute(f"DROP DATABASE {name} WITH (FORCE)", postgres.dsn)
+
+
+async def test_a_restore_into_another_database_sets_up_the_folder_and_replaces_no_market(site: Site) -> None:
+    assert {path.stat().st_mode & 0o777 for path in (site.backups, *site.backups.rglob("*"))} == {0o600, 0o700}
+    (site.root / "zones.json").unlink()
+    dsn = await site.create_database()
+    restored = await site.gig("restore", site.backups, "--database-url", dsn)
+    assert restored.stdout.endswith("run:\ngig serve\n"), restored.output
+
+    settings = resolve({}, Path("gig.toml"))
+    assert (settings.database_url, settings.zones.read_text("utf-8")) == (dsn, "outside")
+    async with await open_pool(dsn, 1) as pool:
+        assert [event async for event in LogStore(pool, "main").read()] == site.log
+        assert await proof_files.load(pool, "main", site.job_id, PHOTO_SHA256) == PHOTO
+
+    again = await site.gig("restore", site.backups)
+    assert (again.exit_code, "already has events" in again.stderr) == (1, True)
+
+
+async def test_a_restore_up_to_an_event_computes_the_tables_again_and_keeps_the_photos_of_its_jobs(site: Site) -> None:
+    await site.execute("UPDATE job SET client_id = 'forged'")
+    await site.back_up()
+    placed = next(event.sequence for event in site.log if event.HasField("job_placed"))
+
+    for until, count in ((len(site.log), 1), (placed - 1, 0)):
+        dsn = await site.create_database()
+        restored = await site.gig("restore", site.backups, "--database-url", dsn, "--until", until)
+        assert restored.exit_code == 0, restored.output
+        async with await open_pool(dsn, 1) as pool:
+            assert await LogStore(pool, "main").length() == until
+            assert await pool.fetchval("SELECT count(*) FROM job WHERE client_id <> 'forged'") == count
+            assert await pool.fetchval("SELECT count(*) FROM proof_file") == count
+
+
+async def test_a_restore_names_a_damaged_file_and_the_backup_before_it(site: Site) -> None:
+    await site.back_up()
+    earlier, newest = list_backups(site.backups)
+    for file in filter(Path.is_file, newest.rglob("*")):
+        content = file.read_bytes()
+        file.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
+        refused = await site.gig("restore", site.backups)
+        assert (refused.exit_code, f"gig restore {earlier}" in refused.stderr) == (1, True), file
+        assert not any(Path().iterdir())
+        file.write_bytes(content)
+
+    assert (await site.gig("restore", earlier, "--database-url", await site.create_database())).exit_code == 0
+
+
+async def test_a_damaged_photo_stops_no_restore_and_the_next_backup_replaces_it(site: Site) -> None:
+    photo = site.backups / "files" / PHOTO_SHA256
+    photo.write_bytes(b"a doom")
+    restored = await site.gig("restore", site.backups, "--database-url", await site.create_database())
+    assert (restored.exit_code, "Restored" in restored.stdout, site.job_id in restored.stderr) == (1, True, True)
+
+    await site.back_up()
+    assert photo.read_bytes() == PHOTO
+
+
+async def test_an_erased_photo_goes_with_the_last_backup_that_names_it(site: Site) -> None:
+    await site.execute("DELETE FROM proof_file")
+    await site.back_up()
+    assert PHOTO in site.read_backups().values()
+
+    list_backups(site.backups)[0].rename(site.backups / "2001-01-01T000000Z")
+    await site.back_up()
+    assert len(list_backups(site.backups)) == 2
+    assert PHOTO not in site.read_backups().values()
+
+
+async def test_an_interrupted_backup_changes_nothing(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    def fill_disk(_programs: Path, _dsn: str, _snapshot: str, file: Path) -> None:
+        file.write_bytes(b"half")
+        raise BackupError("no space left")
+
+    list_backups(site.backups)[0].rename(site.backups / "2001-01-01T000000Z")
+    before = site.read_backups()
+    (site.backups / ".unfinished/left-by-a-crash").mkdir(parents=True)
+    monkeypatch.setattr(writing, "write_dump", fill_disk)
+
+    assert "no space left" in (await site.back_up()).stderr
+    assert site.read_backups() == before
+
+
+async def test_an_interrupted_restore_is_not_served_and_can_be_repeated(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def stop(*_arguments: object) -> None:
+        raise BackupError("interrupted")
+
+    dsn = await site.create_database()
+    with monkeypatch.context() as patch:
+        patch.setattr(restoring, "end_restore", stop)
+        await site.gig("restore", site.backups, "--database-url", dsn)
+
+    async with await open_pool(dsn, 1) as pool:
+        with pytest.raises(RestoreUnfinished):
+            await LogStore(pool, "main").acquire()
+        assert (await site.gig("restore", site.backups)).exit_code == 0
+        await LogStore(pool, "main").acquire()
+
+
+async def test_a_backup_refuses_another_markets_folder_and_a_disk_that_is_not_mounted(site: Site) -> None:
+    await site.execute("UPDATE event SET time = time + interval '1 s'")
+    assert "another market" in (await site.back_up()).stderr
+
+    shutil.rmtree(site.backups)
+    site.backups.mkdir()
+    for folder in (site.backups, site.backups / "disk/gig"):
+        refused = await site.back_up(folder)
+        assert (refused.exit_code, "mount its disk" in refused.stderr) == (1, True)
+    assert not any(site.backups.iterdir())
+
+
+async def test_a_server_backs_up_before_an_upgrade_and_not_at_other_starts(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(schedule, "run_in_child", asyncio.to_thread)
+    settings = resolve({}, site.root / "market/gig.toml")
+    backups = schedule.BackupSchedule(site.backups, settings, site.dsn, CollectorRegistry())
+    await backups.back_up_before_upgrade()
+    assert len(list_backups(site.backups)) == 1
+
+    monkeypatch.setattr(schedule, "load_migrations", lambda: [(9999, "")])
+    await backups.back_up_before_upgrade()
+    assert (len(list_backups(site.backups)), backups.status.failure) == (2, "")
+
+
+@pytest.mark.parametrize(
+    ("dsn", "url"),
+    [
+        (
+            "postgresql://gig:s%40t@one:5432,two/gig?sslmode=require",
+            "postgresql://gig@one:5432,two/gig?sslmode=require",
+        ),
+        ("postgresql://one:5432/gig?password=s%40t&user=gig", "postgresql://one:5432/gig?user=gig"),
+        ("postgresql://gig@one/gig?password=s%40t", "postgresql://gig@one/gig"),
+    ],
+)
+def test_a_password_stays_off_the_command_line(dsn: str, url: str) -> None:
+    assert split_password(dsn) == (url, "s@t")
