@@ -128,13 +128,21 @@ class MarketUnavailable(DispatchError):
 
 
 class NotServed(MarketUnavailable):
-    """No process has carried out the call, or its response is lost. Resend it to the market's current worker."""
+    """No process has carried out the call, or its response is lost. Resend it to the market's current worker.
 
-    def __init__(self, market_id: str) -> None:
+    ``sent``: whether the call may have reached a worker.
+    """
+
+    def __init__(self, market_id: str, *, sent: bool = True) -> None:
         market_id = shorten_for_error(market_id)
         market = f"market {market_id!r}" if market_id else "this call's market"
-        text = f"no worker serves {market} now; try again"
-        super().__init__("MARKET_NOT_SERVED", text, market_id=market_id)
+        outcome = "may have been" if sent else "was not"
+        text = (
+            f"no worker serves {market} now; try again. "
+            f"The call {outcome} carried out, and it is safe to repeat it with the same request_id"
+        )
+        super().__init__("MARKET_NOT_SERVED", text, market_id=market_id, carried_out="maybe" if sent else "no")
+        self.sent = sent
 
 
 class NotApplied(MarketUnavailable):

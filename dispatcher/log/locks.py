@@ -118,8 +118,9 @@ class LockSession:
     async def confirm(self) -> None:
         """Send a query if PostgreSQL's last response is too old. Calls that arrive meanwhile share the query."""
         async with self._confirming:
-            if not self.is_confirmed:
-                await self.fetch("epochs", [])
+            # An ended session has no locks to confirm, and each waiting call would try to connect in turn.
+            if self.is_open and not self.is_confirmed:
+                await self.fetch_if_open("epochs", [])
 
     async def rename(self, name: str) -> None:
         """Describe this process to others, which see the name of the session's connection."""

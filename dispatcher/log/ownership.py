@@ -14,7 +14,7 @@ from contextlib import asynccontextmanager, suppress
 
 import asyncpg
 
-from dispatcher.core.errors import MarketHeld, MarketUnavailable, RestoreUnfinished, StaleWriter
+from dispatcher.core.errors import MarketHeld, MarketUnavailable, RestoreUnfinished, StaleWriter, TablesBehind
 from dispatcher.log.locks import Claim, Leases
 from dispatcher.log.sql import DATABASE_ERRORS, SILENCE_LIMIT_S, fetch_only_row, query
 from dispatcher.log.store import APPLICATION, LogStore
@@ -117,12 +117,16 @@ class MarketLock:
         await self._signalled.wait()
         self._signalled.clear()
 
-    async def check(self) -> None:
+    async def check(self, projected_sequence: int = 0) -> None:
         """Check that this process is still the writer of the log.
+
+        Args:
+            projected_sequence: The last event that the SQL projections must include.
 
         Raises:
             StaleWriter: Another process has acquired the market.
             LogRewound: The database has lost this writer's epoch or events.
+            TablesBehind: The database has lost rows of the projections.
         """
         store = self._store
         while not store.acquiring:
@@ -133,6 +137,8 @@ class MarketLock:
             rows = await self._fetch("epochs", [store.market_id])
             if store.epoch == epoch and not store.acquiring:
                 store.check_end(rows, written_sequence)
+                if rows[0]["projected_sequence"] < projected_sequence:
+                    raise TablesBehind(store.market_id, projected_sequence)
                 self._confirm(claim)
                 return
 

@@ -209,6 +209,8 @@ class Projections:
         """
         sequence = rows.sequence if complete_until is None else complete_until
         async with short_transaction(self._pool) as connection:
+            # The rows follow from replicated events, and are written again if a failover loses them.
+            await connection.execute("SET LOCAL synchronous_commit = local")
             arguments = self._market_id, sequence, self.sequence, self._store.epoch, rows.sequence
             if await connection.execute(query("advance_projection"), *arguments) != "UPDATE 1":
                 with suppress(LogRewound):

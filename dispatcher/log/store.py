@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import secrets
 import zlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import groupby
@@ -29,12 +30,15 @@ from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.log.connecting import Connector, check_sessions
 from dispatcher.log.files import NEWER_VERSION, find_event_violation
 from dispatcher.log.sql import (
+    DATABASE_ERRORS,
+    SILENCE_LIMIT_S,
     Connection,
     Database,
     fetch_only_row,
     load_migrations,
     query,
     require_replication,
+    short_transaction,
     transaction,
 )
 from gig.v1 import events_pb2 as events_pb
@@ -62,6 +66,10 @@ RESTORING = -(2**40)
 COMMAND_LIMIT_S = 15.0
 # Timeout of a migration statement, which can build an index of a large table, or wait for another process to do so.
 MIGRATION_LIMIT_S = 24 * 3600.0
+# Timeout of an append that waits for a synchronous replica. To cancel it would let readers see its events.
+REPLICA_LIMIT_S = 24 * 3600.0
+# Bytes of a test write: more than a packet holds, because a broken network may drop only large ones.
+TEST_WRITE_BYTES = 1_800
 
 # The name of a pool's sessions. A takeover ends no session with another name.
 APPLICATION = "gig"
@@ -304,8 +312,30 @@ class LogStore(LogReader):
             LogRewound: The database has lost this writer's epoch, or events that it acknowledged.
         """
         async with self.pool.acquire() as connection, require_replication(connection):
-            await self._insert(events, connection)
+            watch = asyncio.create_task(self._end_if_stuck(connection))
+            try:
+                await self._insert(events, connection)
+            finally:
+                watch.cancel()
         self.known.note(self.epoch, self.last_sequence)
+
+    async def _end_if_stuck(self, connection: Connection) -> None:
+        """End the session of an append after COMMAND_LIMIT_S, unless it waits for a synchronous replica.
+
+        After a timeout, the driver would wait without a limit for a response on the same connection.
+        """
+        pid = connection.get_server_pid()
+        with suppress(*DATABASE_ERRORS):
+            while True:
+                await asyncio.sleep(COMMAND_LIMIT_S)
+                async with self.pool.acquire(timeout=SILENCE_LIMIT_S) as other:
+                    if not await other.fetchval(
+                        query("end_unless_replicating"), pid, APPLICATION, timeout=SILENCE_LIMIT_S
+                    ):
+                        break
+
+        with suppress(asyncpg.InterfaceError):  # it has ended by itself
+            connection.terminate()
 
     async def _insert(self, events: Sequence[events_pb.Event], connection: Connection) -> None:
         first = events[0].sequence
@@ -318,6 +348,7 @@ class LogStore(LogReader):
             last,
             [timestamp_us(event.time) for event in events],
             [event.SerializeToString() for event in events],
+            timeout=REPLICA_LIMIT_S,
         )
 
         if status != f"INSERT 0 {len(events)}":
@@ -369,6 +400,20 @@ def _snapshot_interval(sequence: int) -> int:
 def compress_snapshot(part: bytes) -> bytes:
     """Compress a part of a snapshot for the database."""
     return zlib.compress(part, 1)
+
+
+async def can_write(pool: asyncpg.Pool, market_id: str) -> bool:
+    """Return whether this process could append to a market's log now, replicas included. The log stays as it is."""
+    try:
+        async with short_transaction(pool) as connection:
+            sequence = FROM_THE_END - secrets.randbits(32)
+            await connection.execute(
+                query("insert_test_event"), market_id, sequence, secrets.token_bytes(TEST_WRITE_BYTES)
+            )
+            await connection.execute(query("delete_test_event"), market_id, sequence)
+    except DATABASE_ERRORS:
+        return False
+    return True
 
 
 async def list_market_ids(database: Database) -> list[str]:

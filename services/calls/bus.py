@@ -72,7 +72,7 @@ class Bus(Protocol):
         """Return the processes of the cluster; empty for a standalone server."""
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
-        """Carry out a call with one response."""
+        """Carry out a call with one response. Raises NotServed if it has not begun by ``call.begin_by_s``."""
 
     def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         """Carry out a call with a stream of responses. A missing response ends it with NotServed."""
@@ -150,5 +150,5 @@ class MemoryBus:
     def _get_market_calls(self, market_id: str) -> MarketCalls:
         market_calls = self._calls_by_market.get(market_id)
         if market_calls is None:
-            raise NotServed(market_id)
+            raise NotServed(market_id, sent=False)
         return market_calls

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import KW_ONLY, dataclass, field, replace
+from time import monotonic
 from typing import Generic, Protocol, TypeVar
 
 from google.protobuf.message import Message
@@ -19,6 +20,8 @@ from services.calls.methods import get_access_rule
 
 # Returned instead of a person's id, if a response has data about everyone in the market.
 EVERYBODY = ""
+# The most wall seconds for which a call waits for its market.
+MAX_WAIT_S = 20.0
 
 M = TypeVar("M", bound=Message)
 
@@ -48,6 +51,8 @@ class Call(Generic[M]):
         language: The code of the caller's preferred language.
         has_addresses: Whether the request has addresses that the worker must geocode. Only the edge sets it.
         digest: The hash of the request before the worker has changed it. Only the worker sets it.
+        arrived_s: When the call arrived in this process, in monotonic seconds.
+        max_wait_s: Wall seconds for which it may wait for its market. The edge lowers them for a short deadline.
     """
 
     method: str
@@ -61,6 +66,8 @@ class Call(Generic[M]):
     language: str = ENGLISH.code
     has_addresses: bool = False
     digest: int | None = None
+    arrived_s: float = field(default_factory=monotonic, compare=False)
+    max_wait_s: float = MAX_WAIT_S
     _reported_ids: list[str] = field(default_factory=list)
     _responded: bool = False
     # People who need no record: the caller, and those whom an earlier response recorded.
@@ -68,6 +75,11 @@ class Call(Generic[M]):
 
     def __post_init__(self) -> None:
         self._recorded = {self.caller.person_id}
+
+    @property
+    def begin_by_s(self) -> float:
+        """Return the monotonic time after which a call with one response must not begin."""
+        return self.arrived_s + self.max_wait_s
 
     def authorize(self, person_id: str) -> None:
         """Check that the caller may read data about a person whom the method has looked up, and report the person.

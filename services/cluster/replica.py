@@ -112,6 +112,12 @@ class Replica:
     def serving(self) -> bool:
         return self._subscription is not None
 
+    @property
+    def stalled(self) -> bool:
+        """Return whether this worker serves the market, but cannot write its log."""
+        supervisor = self._markets.supervisors.get(self.market_id)
+        return supervisor is not None and supervisor.host.stalled
+
     async def run(self) -> None:
         """Stand by and serve, again and again, until cancelled."""
         try:
@@ -196,7 +202,7 @@ class Replica:
 
         if (store := self._store) is not None:
             sequence = store.known.sequence if store.known.epoch == store.epoch else 0
-            self._bus.heartbeat.set_progress(self.market_id, store.epoch, sequence)
+            self._bus.heartbeat.set_progress(self.market_id, store.epoch, sequence, stalled=self.stalled)
 
     def note_served(self, epoch: int) -> None:
         """Notice that another worker serves the market. If its epoch is later, stop serving it."""

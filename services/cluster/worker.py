@@ -17,7 +17,7 @@ from services.cluster.bus import subjects
 from services.cluster.bus.control import Record
 from services.cluster.bus.nats_bus import NatsBus, join_cluster
 from services.cluster.bus.presence import Peers
-from services.cluster.operations import DRAIN, HAND_OVER, HOLD_BACK, SERVED_STATES
+from services.cluster.operations import DRAIN, HAND_OVER, HOLD_BACK, SERVED_STATES, find_standbys
 from services.cluster.replica import Replica, ReplicaMetrics
 from services.runtime.cluster_settings import ClusterSettings, get_advertised_address
 from services.runtime.market_settings import resolve_market_settings
@@ -34,6 +34,8 @@ BUS_LIMIT_S = 2.0
 # Wall seconds without a response from PostgreSQL after which this worker gives its markets up. It asks every second.
 DATABASE_LIMIT_S = 3.0
 CHECK_EVERY_S = 0.25
+# Wall seconds between two test writes.
+TEST_WRITE_EVERY_S = 1.0
 # Wall seconds without a heartbeat after which another worker counts as hung, although it has its locks.
 HUNG_S = 4.0
 # The most wall seconds that a worker waits for others to load its markets before it passes them on.
@@ -66,10 +68,15 @@ class Worker:
         self._others = Peers(lambda: self._listened_s, HUNG_S)
         # By market: the last worker that was seen to serve it from another database.
         self._elsewhere: dict[str, str] = {}
+        # A market that this worker has given up because it could not write, until a test write succeeds.
+        self._unwritable_id = ""
 
     @property
     def ready(self) -> bool:
-        """Return whether this worker takes part in the cluster, and has loaded all markets that it can load."""
+        """Return whether this worker takes part in the cluster, can write, and has loaded all markets that it can."""
+        if self._unwritable_id or any(replica.stalled for replica in self._replicas.values()):
+            return False
+
         settled = all(replica.settled.is_set() for replica in self._replicas.values())
         return settled and self._bus.connected and not self._bus.heartbeat.presence.draining
 
@@ -86,6 +93,8 @@ class Worker:
             self._watch_bus(),
             self._watch_database(),
             self._watch_others(),
+            self._watch_stalls(),
+            self._test_writes(),
             self._database.watch(),
             *(replica.run() for replica in self._replicas.values()),
         ]
@@ -211,6 +220,41 @@ class Worker:
                 for replica in self._replicas.values():
                     if not self._get_states_elsewhere(replica.market_id):
                         replica.compete()  # there is no other worker to wait for
+
+    async def _watch_stalls(self) -> None:
+        """Give up each market whose log this worker cannot write, once a standby has shown that it can.
+
+        If nobody can write, the market stays here, where its tables can still be read.
+        """
+        while True:
+            await asyncio.sleep(CHECK_EVERY_S)
+            able = [other for other in self._others.present.values() if other.can_write]
+            leaving = [
+                replica
+                for replica in self._replicas.values()
+                if replica.stalled and find_standbys(able, replica.market_id)
+            ]
+            for replica in leaving:
+                log.error("giving up market %r: this worker cannot write its log, and a standby can", replica.market_id)
+                self._unwritable_id = replica.market_id
+            await asyncio.gather(*(replica.give_up() for replica in leaving))
+
+    async def _test_writes(self) -> None:
+        """Find out and announce whether this worker can write, while it or another worker of its markets could not."""
+        heartbeat = self._bus.heartbeat
+        while True:
+            await asyncio.sleep(TEST_WRITE_EVERY_S)
+            heartbeat.presence.can_write = False
+
+            statuses = (status for other in self._others.present.values() for status in other.markets)
+            stalled_ids = (
+                status.market_id for status in statuses if status.stalled and status.market_id in self._replicas
+            )
+            market_id = self._unwritable_id or next(stalled_ids, "")
+            if market_id and await self._markets.can_write(market_id):
+                self._unwritable_id = ""
+                heartbeat.presence.can_write = True
+                heartbeat.announce()
 
     async def _give_up(self, reason: str) -> None:
         active_replicas = [replica for replica in self._replicas.values() if replica.serving]

@@ -38,7 +38,7 @@ from services.worker.failures import Failures, Loop
 from services.worker.host.applied_event import AppliedEvent
 from services.worker.host.erasure import ErasureGuard
 from services.worker.host.live_jobs import LiveJobs
-from services.worker.host.log_writer import LogWriter
+from services.worker.host.log_writer import LogWriter, StallTimer
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.memory import Database, Memory, Readings
 from services.worker.host.projector import Projector
@@ -161,7 +161,8 @@ class MarketHost:
             self.sessions, self.watches, self.live_jobs, self.failures, self.pushes, lambda: self.market
         )
 
-        self._readiness = Readiness(config.market_id, self.database.lock, self.supervision.lost)
+        self._stall_timer = StallTimer(self._report_stall)
+        self._readiness = Readiness(config.market_id, self.database.lock, self.supervision.lost, self._stall_timer)
         self.readings = Readings(lambda: self.memory, clock, self.failures)
         self.eraser = ErasureGuard(lambda: self.memory, self._readiness)
         self.runtime = MarketRuntime(
@@ -331,6 +332,7 @@ class MarketHost:
     async def abandon(self) -> None:
         """Stop without a snapshot, so that the next start replays more of the log."""
         await end_tasks(self._tasks)
+        self._stall_timer.reset()
         await self.webhooks.stop()
         await self.memory.projector.close()
         await self.pushes.close()
@@ -385,13 +387,17 @@ class MarketHost:
             measures=loaded.measures,
             driver=Driver(market, self.clock.now()),
             live_positions=LivePositions(market, self.positions, self.sessions.is_connected),
-            writer=LogWriter(self.database.store, market.sequence, self._publish, self._metrics),
+            writer=LogWriter(self.database.store, market.sequence, self._publish, self._metrics, self._stall_timer),
             projector=loaded.projector,
         )
 
     def _publish(self, batch: Sequence[AppliedEvent]) -> None:
         self._publication.publish(self.measures, self.memory.projector, batch)
         self.webhooks.publish(batch)
+
+    def _report_stall(self) -> None:
+        log.error("market %r cannot write its log, and accepts no commands until it can", self.market_id)
+        self.memory.writer.end_waits()
 
     def _open_market(self) -> None:
         config = self.config
@@ -441,6 +447,11 @@ class MarketHost:
     @property
     def measures(self) -> Measures:
         return self.memory.measures
+
+    @property
+    def stalled(self) -> bool:
+        """Return whether the market has been unable to write its log for too long."""
+        return self._stall_timer.stalled
 
     @property
     def accepting(self) -> bool:

@@ -157,7 +157,7 @@ class MarketWorker:
 
     async def _list_page(self, call: Call[Any]) -> Any:
         """Return a page of a list. Its tokens are encrypted, because clients must not learn the sequences in them."""
-        key = await self._runtime.read(lambda market: market.derive_key("page token", call.method))
+        key = self._runtime.derive_key("page token", call.method)
         call.request.page_token = decrypt_token(call.request.page_token, key)
         response = await self._methods[call.method](call)
         response.next_page_token = encrypt_token(response.next_page_token, key)

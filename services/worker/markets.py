@@ -21,7 +21,7 @@ from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core.errors import PolicyError
-from dispatcher.log.store import KnownEnd
+from dispatcher.log.store import KnownEnd, can_write
 from dispatcher.market import queries
 from dispatcher.measures import Reading
 from geo.travel.roads.model import RoadTimes
@@ -140,6 +140,10 @@ class Markets:
     def known_end(self, market_id: str) -> KnownEnd:
         """Return how far a market's log was written, as far as this process knows."""
         return self._shared.links.ends[market_id]
+
+    async def can_write(self, market_id: str) -> bool:
+        """Return whether this process could write a market's log now, by a test that changes nothing."""
+        return await can_write(self._shared.pool, market_id)
 
     def standby_lags(self) -> dict[str, float]:
         """Return, for each followed market, the number of events that this process lags behind."""

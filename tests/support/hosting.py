@@ -158,10 +158,10 @@ def calls_of(*methods: Callable[..., Any]) -> Iterator[asyncio.Event]:
 
 
 async def until_accepting(host: MarketHost) -> None:
-    """Wait until the market accepts commands, after a load of its log, a pause or the loss of its lock."""
+    """Wait until the market accepts commands, after a load of its log, a pause, a stall or the loss of its lock."""
     readiness = host._readiness
     lock = host.database.lock
-    with calls_of(readiness.open, readiness.resume, lock._confirm) as changed:
+    with calls_of(readiness.open, readiness.resume, lock._confirm, host._stall_timer.reset) as changed:
         while not host.accepting:
             changed.clear()
             await changed.wait()

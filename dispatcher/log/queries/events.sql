@@ -15,6 +15,18 @@ SELECT
     added.body
 FROM fence, unnest($5::bigint[], $6::bytea[]) WITH ORDINALITY AS added (micros, body, ordinal)
 
+-- name: end_unless_replicating
+-- Return true if the backend $1, named $2, waits for a synchronous replica. Otherwise end it.
+SELECT CASE WHEN wait_event = 'SyncRep' THEN true ELSE pg_terminate_backend(pid) IS NULL END
+FROM pg_stat_activity WHERE pid = $1 AND application_name = $2 AND pid <> pg_backend_pid()
+
+-- name: insert_test_event
+-- The same transaction deletes it, so that nobody sees it.
+INSERT INTO event (market_id, sequence, time, body) VALUES ($1, $2, now(), $3)
+
+-- name: delete_test_event
+DELETE FROM event WHERE market_id = $1 AND sequence = $2
+
 -- name: read
 SELECT sequence, body FROM event WHERE market_id = $1 AND sequence > $2 ORDER BY sequence LIMIT $3
 

@@ -19,7 +19,8 @@ UPDATE market SET epoch = $2 + 1 WHERE market_id = $1 AND epoch <= $2 AND epoch 
 RETURNING epoch, pg_notify('gig_writer', market_id)
 
 -- name: epochs
-SELECT market_id, epoch, last_sequence FROM market WHERE market_id = ANY($1::text[])
+SELECT market_id, epoch, last_sequence, coalesce(projection.sequence, 0) AS projected_sequence
+FROM market LEFT JOIN projection USING (market_id) WHERE market_id = ANY($1::text[])
 
 -- name: set_epoch
 UPDATE market SET epoch = $3 WHERE market_id = $1 AND epoch = $2 RETURNING epoch

@@ -8,7 +8,7 @@ import secrets
 from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable
 from functools import partial
-from time import perf_counter
+from time import monotonic, perf_counter
 from typing import Any, Protocol
 
 from google.rpc import status_pb2
@@ -23,7 +23,7 @@ from services.calls.errors import FailedCall
 from services.calls.worker import ClosedOutbox, Outbox
 from services.cluster.bus import subjects
 from services.cluster.bus.directory import NatsDirectory
-from services.cluster.bus.presence import Peers, Processes, was_interrupted
+from services.cluster.bus.presence import SILENCE_S, Peers, Processes, was_interrupted
 from services.cluster.bus.sending import BusMetrics, Sender
 from services.runtime.tasks import wait_for
 
@@ -31,6 +31,9 @@ from services.runtime.tasks import wait_for
 
 # Flow control: the edge buffers at most this many responses of a stream, and grants more credit after reading half.
 WINDOW = 32
+# Wall seconds after which a worker refuses a request that was held up on its way, because its caller may have gone.
+# If the caller still waits, the edge sends it again.
+MAX_TRANSIT_S = SILENCE_S
 
 # Sends a frame of an open call to its worker. The second argument: whether the frame may be delayed for batching.
 Send = Callable[[bus_pb.EdgeFrame, bool], None]
@@ -242,6 +245,8 @@ class EdgeSide:
         # Calls without any response yet, and those that had none at the last check either.
         self._unanswered: set[int] = set()
         self._overdue: set[int] = set()
+        # Those of them that their worker has begun.
+        self._begun: set[int] = set()
 
         self.workers = Peers()
         self.processes = Processes()
@@ -262,9 +267,19 @@ class EdgeSide:
         await self._sender.run()
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
+        if market_id not in self.routes or not self._connection.is_connected:
+            raise NotServed(market_id, sent=False)
+
         number = next(self._numbers)
+        now_s = monotonic()
+        left_s = call.begin_by_s - now_s
+        frame = _build_first_frame(number, bus_pb.EDGE_FRAME_KIND_REQUEST, call)
+        frame.begin_by_ms = self.workers.to_clock_ms(self._get_worker(market_id), now_s + min(left_s, MAX_TRANSIT_S))
+        frame.report_begin = left_s < MAX_TRANSIT_S  # the regular check could come too late
+
         outgoing = OutgoingRequest(market_id)
-        self._begin(number, outgoing, _build_first_frame(number, bus_pb.EDGE_FRAME_KIND_REQUEST, call))
+        self._begin(number, outgoing, frame)
+        timer = asyncio.get_running_loop().call_later(left_s, self._lose_unless_begun, number)
 
         began_s = perf_counter()
         self._requests += 1
@@ -275,6 +290,7 @@ class EdgeSide:
             raise
         finally:
             self._requests -= 1
+            timer.cancel()
 
         self._metrics.requests.labels(market_id).observe(perf_counter() - began_s)
         return response
@@ -315,7 +331,8 @@ class EdgeSide:
         its response was dropped, the worker has no such call in progress and says so. The edge then sends it again.
         """
         for number in self._overdue & self._unanswered:
-            self._send_to_worker(bus_pb.EdgeFrame(number=number, kind=bus_pb.EDGE_FRAME_KIND_CHECK), may_delay=True)
+            check = bus_pb.EdgeFrame(number=number, kind=bus_pb.EDGE_FRAME_KIND_CHECK, report_begin=True)
+            self._send_to_worker(check, may_delay=True)
         self._overdue = set(self._unanswered)
 
     def lose_all(self) -> None:
@@ -331,6 +348,10 @@ class EdgeSide:
         reply = subjects.no_responders(self._edge_id, outgoing.market_id)
         self._sender.add(subjects.calls(outgoing.market_id), frame, reply=reply)
 
+    def _lose_unless_begun(self, number: int) -> None:
+        if number in self._open and number not in self._begun:
+            self._lose([number])
+
     def _cancel(self, number: int) -> None:
         """Tell the worker that nobody waits for the rest of a call, unless the call has ended."""
         if number in self._open:
@@ -340,6 +361,7 @@ class EdgeSide:
     def _forget(self, number: int) -> None:
         """Remove a call that has ended. May be called twice."""
         self._unanswered.discard(number)
+        self._begun.discard(number)
         outgoing = self._open.pop(number, None)
         if outgoing is not None:
             del self._by_market[outgoing.market_id][number]
@@ -370,6 +392,10 @@ class EdgeSide:
                 if frame.kind == bus_pb.WORKER_FRAME_KIND_ANSWER and frame.order:
                     cancel = bus_pb.EdgeFrame(number=frame.number, kind=bus_pb.EDGE_FRAME_KIND_CANCEL)
                     self._sender.add(subjects.worker(batch.worker_id), cancel)
+                continue
+
+            if frame.kind == bus_pb.WORKER_FRAME_KIND_BEGUN:
+                self._begun.add(frame.number)
                 continue
 
             outgoing.worker_id = batch.worker_id

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
 from collections.abc import Callable, Iterator, Mapping
 from time import monotonic
 from typing import Literal
@@ -23,6 +24,14 @@ SILENCE_S = 3.0
 LOST_FOR_S = 600.0
 
 ProcessRole = Literal["edge", "worker", "feed", "operator"]
+
+# Random, so that a time on the clock of one process is far from the times of all others.
+_CLOCK_START_MS = secrets.randbits(62)
+
+
+def read_clock_ms() -> int:
+    """Return the time on this process's own clock, which its heartbeats announce."""
+    return _CLOCK_START_MS + int(monotonic() * 1000)
 
 
 def build_presence(process_id: str, role: ProcessRole, http_address: str = "") -> bus_pb.Presence:
@@ -65,12 +74,13 @@ class Heartbeat:
             markets.remove(entry)
         self.announce()
 
-    def set_progress(self, market_id: str, epoch: int, sequence: int) -> None:
-        """Let the next heartbeat say how far this worker has written a market's log."""
+    def set_progress(self, market_id: str, epoch: int, sequence: int, *, stalled: bool = False) -> None:
+        """Let the next heartbeat say how far this worker has written a market's log, and if it cannot go on."""
         for market in self.presence.markets:
             if market.market_id == market_id:
                 market.epoch = epoch
                 market.sequence = sequence
+                market.stalled = stalled
 
     def get_state(self, market_id: str) -> bus_pb.MarketState.ValueType:
         """Return the announced state of a market on this worker, or UNSPECIFIED."""
@@ -85,14 +95,17 @@ class Heartbeat:
         """Send heartbeats until cancelled."""
         while True:
             self._changed.clear()
-            if self._connection.is_connected:
-                await self._connection.publish(self._subject, self.presence.SerializeToString())
+            await self._publish()
             await wait_for(self._changed, HEARTBEAT_INTERVAL_S)
 
     async def end(self) -> None:
         """Announce that this process is shutting down cleanly, so that it does not count as lost."""
         self.presence.draining = True
+        await self._publish()
+
+    async def _publish(self) -> None:
         if self._connection.is_connected:
+            self.presence.clock_ms = read_clock_ms()
             await self._connection.publish(self._subject, self.presence.SerializeToString())
 
 
@@ -120,6 +133,14 @@ class Peers:
         previous = self._heard.get(presence.process_id)
         self._heard[presence.process_id] = presence, self._clock()
         return None if previous is None else previous[0]
+
+    def to_clock_ms(self, process_id: str, time_s: float) -> int:
+        """Return a time that the clock of a present process has certainly reached at ``time_s`` on this one's.
+
+        The clocks need not agree. A heartbeat that arrived late only makes the result earlier.
+        """
+        presence, heard_s = self._heard[process_id]
+        return presence.clock_ms + int((time_s - heard_s) * 1000)
 
     def remove_silent(self) -> Iterator[bus_pb.Presence]:
         """Remove processes that have been silent for too long, and yield their last heartbeat.

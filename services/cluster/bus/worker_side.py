@@ -28,8 +28,8 @@ from services.calls.caller import Caller, sort_by_precedence
 from services.calls.contract import METHODS
 from services.calls.worker import EDGE_REQUESTS, CourierConnection, MarketCalls
 from services.cluster.bus import subjects
-from services.cluster.bus.edge_side import WINDOW
-from services.cluster.bus.presence import Heartbeat, Peers
+from services.cluster.bus.edge_side import MAX_TRANSIT_S, WINDOW
+from services.cluster.bus.presence import Heartbeat, Peers, read_clock_ms
 from services.cluster.bus.sending import Sender
 from services.runtime.nats import flush_all
 
@@ -37,7 +37,7 @@ from services.runtime.nats import flush_all
 
 # Reasons of MarketUnavailable after which another worker, or the same one a little later, can carry out the call.
 RETRYABLE_REASONS = frozenset(
-    {"MOVED", "STALE_WRITER", "NOT_ACCEPTING", "NOT_CONFIRMED", "STARTING", "MARKET_NOT_SERVED"}
+    {"MOVED", "STALE_WRITER", "NOT_ACCEPTING", "NOT_CONFIRMED", "STARTING", "MARKET_NOT_SERVED", "LOG_STALLED"}
 )
 # Bytes of the largest response. NATS refuses messages beyond `max_payload`, which must be larger.
 MAX_RESPONSE_BYTES = 7 << 20
@@ -84,8 +84,23 @@ def _build_status_frame(number: int, status: status_pb2.Status) -> bus_pb.Worker
     return bus_pb.WorkerFrame(number=number, kind=bus_pb.WORKER_FRAME_KIND_FAILURE, body=status.SerializeToString())
 
 
+def _is_in_time(frame: bus_pb.EdgeFrame) -> bool:
+    """Return whether a unary call may still begin. A limit far ahead is a time on the clock of another worker."""
+    return not frame.begin_by_ms or 0 < (frame.begin_by_ms - read_clock_ms()) / 1000 < 2 * MAX_TRANSIT_S
+
+
+def _report_begin(frame: bus_pb.EdgeFrame, send: Send) -> None:
+    if frame.report_begin:
+        send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_BEGUN), may_delay=True)
+
+
 async def carry_out(market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Send) -> None:
-    """Carry out a unary call."""
+    """Carry out a unary call, unless it comes too late."""
+    if not _is_in_time(frame):
+        send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_MOVED))
+        return
+
+    _report_begin(frame, send)
     try:
         request = get_request_class(frame.method).FromString(frame.body)
         response = await market_calls.respond(_parse_call(frame, request))
@@ -240,6 +255,8 @@ class WorkerSide:
         self._streams: dict[Key, IncomingStream | IncomingConnection] = {}
         # The market and the task of each call in progress, including streams.
         self._tasks: dict[Key, tuple[str, asyncio.Task[None]]] = {}
+        # Unknown calls that were cancelled a moment ago. A cancellation has another subject, and can overtake its call.
+        self._cancelled: set[Key] = set()
         self.edges = Peers()
 
     async def start(self) -> None:
@@ -296,6 +313,9 @@ class WorkerSide:
     async def _receive(self, market_id: str, market_calls: MarketCalls, message: Msg) -> None:
         batch = bus_pb.EdgeFrames.FromString(message.data)
         for frame in batch.frames:
+            if (batch.edge_id, frame.number) in self._cancelled:
+                continue
+
             send = partial(self._send, batch.edge_id)
             if frame.kind == bus_pb.EDGE_FRAME_KIND_REQUEST:
                 self._start(market_id, batch.edge_id, frame, carry_out(market_calls, frame, send))
@@ -315,12 +335,16 @@ class WorkerSide:
         for frame in batch.frames:
             key = batch.edge_id, frame.number
             if frame.kind == bus_pb.EDGE_FRAME_KIND_CHECK and key in self._tasks:
+                _report_begin(frame, partial(self._send, batch.edge_id))
                 continue
 
             if frame.kind == bus_pb.EDGE_FRAME_KIND_CANCEL:
                 if key in self._tasks:
                     _, task = self._tasks[key]
                     task.cancel()
+                else:
+                    self._cancelled.add(key)
+                    asyncio.get_running_loop().call_later(MAX_TRANSIT_S, self._cancelled.discard, key)
             elif key in self._streams:
                 self._streams[key].receive(frame)
             else:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
-from collections.abc import AsyncGenerator, Mapping, Sequence
-from contextlib import aclosing, nullcontext
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from contextlib import aclosing, nullcontext, suppress
 from time import monotonic
 from typing import Any
 
@@ -13,7 +14,7 @@ from gig.v1 import bus_pb2 as bus_pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1.tracking_pb2 import TrackingRequest
 from services.calls.bus import Bus
-from services.calls.call import Call
+from services.calls.call import MAX_WAIT_S, Call
 from services.calls.caller import EDGE, Caller
 from services.calls.methods import METHOD_TABLE
 from services.calls.worker import SESSION, TRACK, Outbox
@@ -22,9 +23,7 @@ from services.edge.markets.choice import choose_market, get_allowed_markets, req
 from services.edge.markets.metrics import RoutingMetrics
 from services.edge.markets.resumed_connection import ResumedConnection
 
-# Wall seconds for which a call waits for a worker. A caller with a shorter deadline gets a response before it.
-MAX_WAIT_S = 20.0
-# A call stops waiting for a worker this many wall seconds before the caller's deadline.
+# A call stops waiting for a worker this many wall seconds before the caller's deadline, or halfway to it.
 MARGIN_S = 0.2
 # Wall seconds until the next attempt, unless a worker announces the market earlier. Doubled after each failure, because
 # thousands of calls can wait for a market.
@@ -54,13 +53,8 @@ class Router:
             InvalidField: The call does not say which market it means.
             NotServed: No worker took over in time, or too many calls wait for one.
         """
-        market_id = ""
-        began_s = monotonic()
-        try:
-            market_id = self._route(call)
-            return await self._bus.request(market_id, call)
-        except NotServed:
-            return await self._respond_later(market_id, call, _compute_deadline(call, began_s))
+        call.max_wait_s = _compute_max_wait_s(call)
+        return await self._request(call, self._route)
 
     async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         """Carry out a call with a stream of responses.
@@ -88,7 +82,7 @@ class Router:
                 if lost_s is None:
                     lost_s = monotonic()
                 can_retry = last_response is None or METHOD_TABLE[call.method].serving.begins_with_state
-                if not can_retry or monotonic() >= _compute_deadline(call, lost_s):
+                if not can_retry or monotonic() >= lost_s + _compute_max_wait_s(call):
                     raise
 
             await self._wait_for_worker(market_id, call, retry_s)
@@ -156,21 +150,13 @@ class Router:
         self, market_id: str, request: bus_pb.SessionRequest, caller: Caller
     ) -> bus_pb.SessionResponse:
         """Ask a market about a token, and wait for a worker if needed. Raises KeyError for an unknown market."""
-        deadline_s = monotonic() + MAX_WAIT_S
-        while True:
-            try:
-                if market_id not in self._bus.directory.markets:
-                    if self._bus.directory.settled:
-                        raise KeyError(market_id)
-                    raise NotServed(market_id)
 
-                response = await self._bus.request(market_id, Call(SESSION, caller, request))
-                return bus_pb.SessionResponse.FromString(response)
-            except NotServed:
-                if monotonic() >= deadline_s:
-                    raise
+        def route(_call: Call[Any]) -> str:
+            if market_id in self._bus.directory.markets:
+                return market_id
+            raise KeyError(market_id) if self._bus.directory.settled else NotServed(market_id)
 
-            await self._bus.wait_for_worker(market_id, MAX_RETRY_S)
+        return bus_pb.SessionResponse.FromString(await self._request(Call(SESSION, caller, request), route))
 
     def _route(self, call: Call[Any]) -> str:
         """Return the market of a call, and count the call.
@@ -194,39 +180,45 @@ class Router:
         async with slot_lent:
             await self._bus.wait_for_worker(market_id, timeout_s)
 
-    async def _respond_later(self, market_id: str, call: Call[Any], deadline_s: float) -> bytes:
-        """Try again until a worker responds.
+    async def _request(self, call: Call[Any], route: Callable[[Call[Any]], str]) -> bytes:
+        """Send a call to the market that ``route`` returns, again and again until a worker responds.
 
-        Raises NotServed at the monotonic time ``deadline_s``, and at once if too many calls wait for the same market.
+        Raises NotServed once it is too late to begin the call, and at once if too many calls wait for the same market.
         """
-        if self._waiting_calls[market_id] >= MAX_WAITING_CALLS:
-            raise NotServed(market_id)
-
-        counter_key = market_id  # an empty id may change below
-        self._waiting_calls[counter_key] += 1
+        market_id = ""
+        sent = False
         retry_s = FIRST_RETRY_S
-        try:
-            while True:
-                left_s = max(deadline_s - monotonic(), 0.0)
-                await self._wait_for_worker(market_id, call, min(retry_s, left_s))
-                retry_s = min(2 * retry_s, MAX_RETRY_S)
 
-                try:
-                    market_id = market_id or self._route(call)
-                    return await self._bus.request(market_id, call)
-                except NotServed:
-                    if monotonic() >= deadline_s:
-                        raise
-        finally:
-            self._waiting_calls[counter_key] -= 1
+        while monotonic() < call.begin_by_s:
+            try:
+                market_id = market_id or route(call)
+                return await self._bus.request(market_id, call)
+            except NotServed as error:
+                if market_id:
+                    sent |= error.sent
+
+            is_new = retry_s == FIRST_RETRY_S
+            if is_new and self._waiting_calls[market_id] >= MAX_WAITING_CALLS:
+                break
+
+            self._waiting_calls[market_id] += 1
+            try:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(call.begin_by_s - monotonic()):
+                        await self._wait_for_worker(market_id, call, retry_s)
+            finally:
+                self._waiting_calls[market_id] -= 1
+            retry_s = min(2 * retry_s, MAX_RETRY_S)
+
+        raise NotServed(market_id or call.market, sent=sent)
 
 
-def _compute_deadline(call: Call[Any], began_s: float) -> float:
-    """Return the monotonic time until which a call that began at ``began_s`` may wait for a worker."""
+def _compute_max_wait_s(call: Call[Any]) -> float:
+    """Return the wall seconds for which a call may wait for a worker, so that it ends before the caller's deadline."""
     left_s = call.seconds_left
     if left_s is None:
-        return began_s + MAX_WAIT_S
+        return MAX_WAIT_S
 
     if METHOD_TABLE[call.method].serving.bulkhead:
         left_s = time_limit_s(left_s)  # the edge itself ends these calls earlier
-    return began_s + min(left_s - MARGIN_S, MAX_WAIT_S)
+    return min(max(left_s - MARGIN_S, left_s / 2), MAX_WAIT_S)

@@ -26,7 +26,7 @@ from services.worker.failures import Loop
 
 log = logging.getLogger(__name__)
 
-# A simulation waits for a slow solver: to replace its process in each round would slow a busy machine down further.
+# A simulation waits for a slow solver: otherwise a busy machine would match its rounds greedily.
 # The policy's limit still sets how much work a round may do.
 SIMULATED_SOLVE_LIMIT_S = 60.0
 

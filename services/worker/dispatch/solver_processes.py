@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import math
 import os
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Future, ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
-from queue import SimpleQueue
+from queue import Empty, SimpleQueue
 from threading import Lock
 from time import monotonic, perf_counter
 from typing import Any, TypeVar
@@ -30,24 +32,33 @@ SOLVER_ERRORS = (BrokenExecutor, TimeoutError, SolverFailed)
 ROUNDS_PER_PROCESS = 2
 # A process stops its search after this share of the time that is left, so that its best result arrives in time.
 SAFETY_STOP = 0.8
+# Wall seconds after its time limit at which a call counts as hung. Until then the machine may only be slow, and the
+# start of a new process would slow it down further.
+HUNG_AFTER_S = 60.0
+# Wall seconds between two checks for late processes, while a round waits for a free one.
+CHECK_EVERY_S = 0.05
 
 
 class _Process:
     """A child process that runs one call at a time: it prepares a round, or solves a subproblem."""
 
-    __slots__ = ("pool", "ready")
+    __slots__ = ("call", "due_s", "pool", "ready")
 
     def __init__(self, matchers: tuple[str, ...]) -> None:
         """Start the process. ``ready`` returns the process id when the process is ready to solve."""
         self.pool = ProcessPool()
         self.ready = self.pool.submit(_warm_up, matchers)
+        # The last call, and the monotonic time at which it is late. That time is infinite if no round's call runs.
+        self.call: Future[Any] = self.ready
+        self.due_s = math.inf
 
 
 class SolverProcesses:
     """Child processes that solve the rounds of all markets. They solve the subproblems of a large round in parallel.
 
     Each subproblem gets the next free process, so a round never waits for another whole round, only for one of its
-    calls. A process that ends or takes too long is replaced, without effect on other rounds.
+    calls. A process that ends or hangs is replaced, without effect on other rounds. One that is only late finishes
+    its call, but no round waits for it.
 
     Args:
         count: The number of processes.
@@ -130,9 +141,9 @@ class SolverProcesses:
         max_processes = max(self._count - 1, 1) if self.shared else self._count
         problem = replace(problem, stop_after_s=SAFETY_STOP * limit_s)
 
-        process, future = self._start_call(prepare_or_solve, problem, max_processes)
+        future = self._start_call(limit_s, prepare_or_solve, problem, max_processes)
         deadline = monotonic() + limit_s
-        prepared = self._wait_for_result(process, future, limit_s)
+        prepared = future.result(limit_s)
         if isinstance(prepared, Assignment):
             return prepared
 
@@ -144,50 +155,55 @@ class SolverProcesses:
         return build_assignment(problem, prepared, merge_choices(prepared, choices), perf_counter() - start_s)
 
     def _solve_with_matcher(self, matcher: str, problem: Problem, round_name: str, limit_s: float) -> Assignment:
-        process, future = self._start_call(_run_matcher, matcher, problem, round_name)
         try:
-            return self._wait_for_result(process, future, limit_s)
+            return self._start_call(limit_s, _run_matcher, matcher, problem, round_name).result(limit_s)
         except TimeoutError:
             raise PluginError(f"the matcher {matcher} took over {limit_s:g} s for {round_name}") from None
         except BrokenExecutor:
             raise PluginError(f"the matcher {matcher} ended its process for {round_name}") from None
 
-    def _wait_for_result(self, process: _Process, call: Future[T], limit_s: float) -> T:
-        """Return the result of a call. Replace the process if it dies or takes too long."""
-        try:
-            return call.result(limit_s)
-        except (TimeoutError, BrokenExecutor):
-            self._replace(process, call)
-            raise
-
     def _choose(self, problem: Problem, prepared: PreparedRound, deadline: float) -> list[Choice] | None:
         """Return the best choice of each subproblem, or None if a process fails or the time runs out."""
         calls = []
-        for edges in prepared.subproblems:
-            subproblem = prepared.candidates.select(edges)
-            wait_start_s = monotonic()
-            calls.append(self._start_call(choose_best, subproblem, prepared.unmatched, len(problem.couriers)))
-            # The wait for a free process does not count towards the time limit.
-            deadline += monotonic() - wait_start_s
-
         try:
-            return [future.result(max(deadline - monotonic(), 0)) for _, future in calls]
+            for edges in prepared.subproblems:
+                subproblem = prepared.candidates.select(edges)
+                # The wait for a free process does not count towards the time limit.
+                left_s = deadline - monotonic()
+                calls.append(
+                    self._start_call(left_s, choose_best, subproblem, prepared.unmatched, len(problem.couriers))
+                )
+                deadline = monotonic() + left_s
+
+            return [future.result(max(deadline - monotonic(), 0)) for future in calls]
         except SOLVER_ERRORS:
-            for process, future in calls:
-                self._replace(process, future)
             return None
 
-    def _start_call(self, work: Callable[..., T], *arguments: object) -> tuple[_Process, Future[T]]:
+    def _start_call(self, limit_s: float, work: Callable[..., T], *arguments: object) -> Future[T]:
         """Wait for a free process, and call a function in it. The process is free again when the call ends."""
-        process = self._free.get()
+        process = self._take_process()
         try:
             future = process.pool.submit(work, *arguments)
         except BrokenExecutor as error:
             future = Future()
             future.set_exception(error)
 
+        process.call = future
+        process.due_s = monotonic() + limit_s
         future.add_done_callback(partial(self._on_call_done, process))
-        return process, future
+        return future
+
+    def _take_process(self) -> _Process:
+        """Replace the processes that hang, and wait for a free one. Raises TimeoutError if all are late."""
+        while True:
+            for process in tuple(self._processes):
+                if monotonic() > process.due_s + HUNG_AFTER_S:
+                    self._replace(process, process.call)
+
+            with suppress(Empty):
+                return self._free.get(timeout=CHECK_EVERY_S)
+            if self._processes and all(monotonic() > process.due_s for process in self._processes):
+                raise TimeoutError
 
     def _on_call_done(self, process: _Process, last_call: Future[Any]) -> None:
         """Mark the process as free after its last call, or replace the process if it has died."""
@@ -197,6 +213,7 @@ class SolverProcesses:
 
         with self._lock:
             if process in self._processes:
+                process.due_s = math.inf
                 self._free.put(process)
 
     def _replace(self, process: _Process, last_call: Future[Any]) -> None:

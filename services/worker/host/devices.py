@@ -103,7 +103,7 @@ async def sign_out(
 async def respond(runtime: MarketRuntime, request: bus_pb.SessionRequest, caller: Caller) -> bus_pb.SessionResponse:
     """Respond to an edge. Raises NoCaller for a token or caller that the market refuses."""
     if request.check_key:
-        return bus_pb.SessionResponse(check_key=await runtime.read(lambda market: market.derive_key(CHECK_KEY)))
+        return bus_pb.SessionResponse(check_key=runtime.derive_key(CHECK_KEY))
     if request.identify:
         return await runtime.read(lambda market: _build_session(market, request.identify))
     if request.renew:

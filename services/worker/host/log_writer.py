@@ -16,6 +16,54 @@ from services.worker.host.applied_event import AppliedEvent
 
 # The largest number of events in one append. A larger one would only add latency.
 MAX_EVENTS_PER_APPEND = 5_000
+# Wall seconds without a successful append after which a market counts as stalled.
+STALL_LIMIT_S = 10.0
+# The limit is counted in steps, so that a pause of this process counts as one step at most.
+STALL_STEPS = 10
+
+
+class StallTimer:
+    """Notices that a market cannot write its log. It outlasts the loads of the market.
+
+    Args:
+        on_stall: Called when ``stalled`` becomes true.
+
+    Attributes:
+        stalled: Whether the market has tried to write for STALL_LIMIT_S without success.
+    """
+
+    def __init__(self, on_stall: Callable[[], None]) -> None:
+        self.stalled = False
+        self._on_stall = on_stall
+        self._timer: asyncio.TimerHandle | None = None
+
+    def start(self) -> None:
+        """Begin to count, unless an earlier attempt to write has done so."""
+        if self._timer is None:
+            self._count_down(STALL_STEPS)
+
+    def reset(self) -> None:
+        self.stalled = False
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+
+    def _count_down(self, steps: int) -> None:
+        if steps:
+            self._timer = asyncio.get_running_loop().call_later(
+                STALL_LIMIT_S / STALL_STEPS, self._count_down, steps - 1
+            )
+        else:
+            self.stalled = True
+            self._on_stall()
+
+
+def _stalled_error() -> MarketUnavailable:
+    text = (
+        "the event log cannot be written now; try again. "
+        "The call may still take effect, and it is safe to repeat it with the same request_id"
+    )
+    return MarketUnavailable("LOG_STALLED", text, carried_out="maybe")
 
 
 class EventStore(Protocol):
@@ -33,7 +81,9 @@ class LogWriter:
         durable_sequence: int,
         publish: Callable[[Sequence[AppliedEvent]], None],
         metrics: MarketMetrics,
+        stall_timer: StallTimer,
     ) -> None:
+        self._stall_timer = stall_timer
         self.durable_sequence = durable_sequence
         self._metrics = metrics
         self._store = store
@@ -56,11 +106,13 @@ class LogWriter:
         self._wake.set()
 
     async def wait_until_durable(self, sequence: int) -> None:
-        """Wait until the event with this sequence is durable. Raises MarketUnavailable if an append fails."""
+        """Wait until the event with this sequence is durable. Raises MarketUnavailable if appends fail or stall."""
         if self._failure is not None:
             raise self._failure
         if sequence <= self.durable_sequence:
             return
+        if self._stall_timer.stalled:
+            raise _stalled_error()
 
         future = asyncio.get_running_loop().create_future()
         self._waiters.append((sequence, future))
@@ -82,11 +134,16 @@ class LogWriter:
         self._fail(failure)
         self._wake.set()
 
+    def end_waits(self) -> None:
+        """Fail every waiting call because the log is stalled. The append goes on."""
+        self._fail_waiters(_stalled_error())
+
     async def _append_batch(self) -> None:
         """Append the oldest pending events, publish them, and wake the calls that wait for them."""
         batch_size = min(len(self._pending), MAX_EVENTS_PER_APPEND)
         batch = [self._pending.popleft() for _ in range(batch_size)]
 
+        self._stall_timer.start()
         try:
             with self._metrics.append.time():
                 await self._store.append([applied.event for applied in batch])
@@ -105,6 +162,7 @@ class LogWriter:
             self._fail(MarketUnavailable("LOG_UNAVAILABLE", f"the event log cannot be written ({kind})"))
             raise
 
+        self._stall_timer.reset()
         self.durable_sequence = batch[-1].event.sequence
         self._publish(batch)
 
@@ -115,6 +173,10 @@ class LogWriter:
 
     def _fail(self, failure: MarketUnavailable) -> None:
         self._failure = failure
+        self._stall_timer.start()  # the next load of the market must write too
+        self._fail_waiters(failure)
+
+    def _fail_waiters(self, failure: MarketUnavailable) -> None:
         while self._waiters:
             _, future = self._waiters.popleft()
             if not future.done():

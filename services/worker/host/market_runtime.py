@@ -256,7 +256,8 @@ class MarketRuntime:
                 add_to(job)
             return job
 
-        job = await self.read(view)
+        # A job that is not in memory does not wait for the events that are being written.
+        job = await self.read(view) if job_id in queries.jobs(self._readable_market()) else None
         if job is None:
             job = await lookups.get_job(await self.current_tables(), self.market_id, job_id)
         if job is None:
@@ -312,6 +313,10 @@ class MarketRuntime:
         result = view(memory.market)
         await memory.writer.wait_until_durable(memory.market.sequence)
         return result
+
+    def derive_key(self, *purpose: str) -> bytes:
+        """Return a key of the market. This waits for no event: its secret is durable before the market is readable."""
+        return self._readable_market().derive_key(*purpose)
 
     async def read_with_routes(self, view: Callable[[Market], T]) -> T:
         """Like ``read``, for a view that measures trips. The view can run again after a wait for the router."""

@@ -6,6 +6,7 @@ import asyncio
 
 from dispatcher.core.errors import MarketUnavailable, StaleWriter
 from dispatcher.log.ownership import MarketLock
+from services.worker.host.log_writer import StallTimer
 
 
 def moved_error(market_id: str) -> MarketUnavailable:
@@ -14,12 +15,13 @@ def moved_error(market_id: str) -> MarketUnavailable:
 
 
 class Readiness:
-    """A market accepts commands while it is loaded, holds its lock, and does not drain.
+    """A market accepts commands while it is loaded, holds its lock, can write, and does not drain.
 
     During a pause, commands wait. ``lost``: a future that is done when this process can no longer serve the market.
     """
 
-    def __init__(self, market_id: str, lock: MarketLock, lost: asyncio.Future[None]) -> None:
+    def __init__(self, market_id: str, lock: MarketLock, lost: asyncio.Future[None], stall_timer: StallTimer) -> None:
+        self._stall_timer = stall_timer
         self._market_id = market_id
         self._lock = lock
         self._lost = lost
@@ -33,7 +35,8 @@ class Readiness:
 
     @property
     def accepting(self) -> bool:
-        return self._open and self._not_paused.is_set() and self._lock.owned and not self._lost.done()
+        can_write = self._lock.owned and not self._stall_timer.stalled
+        return self._open and self._not_paused.is_set() and can_write and not self._lost.done()
 
     def open(self) -> None:
         """Accept commands, once the market is loaded. A draining market stays closed."""
@@ -68,6 +71,8 @@ class Readiness:
     def check(self) -> None:
         """Raise MarketUnavailable unless commands are accepted."""
         self.check_owned()
+        if self._stall_timer.stalled:
+            raise MarketUnavailable("NOT_ACCEPTING", "the event log cannot be written now; try again")
         if not self.accepting:
             raise MarketUnavailable("NOT_ACCEPTING", "the market is starting or stopping; try again")
 

@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
-from dispatcher.core.errors import LogRewound, MarketHeld, MarketUnavailable, StaleWriter
+from dispatcher.core.errors import LogRewound, MarketHeld, MarketUnavailable, StaleWriter, TablesBehind
 from dispatcher.log.sql import DATABASE_ERRORS
 from services.runtime.logs import redact_error
 from services.worker.failures import MAX_LOOP_BACK_OFF_S, BackOff, Failures, Loop
@@ -73,10 +73,10 @@ class Recovery:
 
         try:
             await lock.acquire()
-            await lock.check()
+            await lock.check(self._database.projections.sequence)
         except MarketHeld as error:
             raise StaleWriter(market_id) from error
-        except LogRewound as error:
+        except (LogRewound, TablesBehind) as error:
             self._memory().writer.give_up(error)
         except DATABASE_ERRORS as error:
             if report:

@@ -12,12 +12,14 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from dispatcher.core.errors import MarketUnavailable
+from dispatcher.log import store
 from dispatcher.log.connecting import Connector
 from dispatcher.log.store import open_pool
 from dispatcher.market import queries
-from load_tests.load_generator.processes.replication import ReplicatedPostgres
+from load_tests.load_generator.processes.replication import ReplicatedPostgres, run_sql
 from load_tests.load_generator.processes.server import make_data_directory
 from services.local.postgres import EmbeddedPostgres
+from services.worker.host import log_writer
 from services.worker.market_host import MarketHost
 from tests.support.hosting import calls_of, market_host, place, running_postgres, until_accepting
 from tests.support.processes import fall_behind
@@ -99,6 +101,30 @@ async def test_a_write_is_not_acknowledged_if_its_wait_for_the_replica_is_cancel
         await operator.execute("ALTER SYSTEM RESET synchronous_standby_names")
         await operator.execute("SELECT pg_reload_conf()")
         await operator.close()
+        await place_again_until_done(host, "after")
+
+
+async def test_without_the_replica_the_tables_show_what_was_acknowledged_and_nothing_else(
+    servers: ReplicatedPostgres, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("services.worker.host.projector.COLLECT_S", None)  # rows are written only for a reader
+    async with serving(servers.url) as host:
+        await place(host, "before")
+        await asyncio.to_thread(servers.replica.stop)
+        with monkeypatch.context() as patch:
+            patch.setattr(log_writer, "STALL_LIMIT_S", 0.01)
+            with pytest.raises(MarketUnavailable):
+                await place(host, "unconfirmed")
+
+        tables = await host.runtime.current_tables()
+        assert [row["job_id"] for row in await tables.fetch("SELECT job_id FROM job")] == ["before"]
+        assert await host.database.store.length() == host.runtime.durable_sequence
+        test_write = asyncio.create_task(store.can_write(tables, "paris"))
+        while await tables.fetchval("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'") < 2:
+            assert not test_write.done()
+
+        await run_sql(servers.primary, "ALTER SYSTEM RESET synchronous_standby_names", "SELECT pg_reload_conf()")
+        assert await test_write
         await place_again_until_done(host, "after")
 
 

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from collections.abc import Iterator
 from concurrent.futures import BrokenExecutor, CancelledError
+from contextlib import closing
 from dataclasses import replace
 
 import numpy as np
@@ -14,6 +16,7 @@ import pytest
 from matching.problem import MISSING, Problem
 from matching.solve.choice import choose_best, choose_greedily
 from matching.solve.round import build_assignment, compute_unmatched_penalty, merge_choices, prepare, solve
+from services.worker.dispatch import solver_processes
 from services.worker.dispatch.solver_processes import SolverProcesses
 from tests.matching.problems import random_problem
 
@@ -109,6 +112,29 @@ def test_a_round_without_any_answer_in_time_fails(solvers) -> None:
     os.kill(first, signal.SIGSTOP)
     with pytest.raises(TimeoutError):
         solvers.submit(two_regions(), 0.5).result(60)
+
+
+def test_a_late_process_delays_no_round_and_is_replaced_only_once_it_hangs(monkeypatch) -> None:
+    problem = random_problem(3, 20, 20)
+    monkeypatch.setattr(solver_processes, "HUNG_AFTER_S", 3600.0)
+    with closing(SolverProcesses(1)) as solver:
+        pid = solver.warm_up()[0].result(60)
+        for _ in range(2):
+            os.kill(pid, signal.SIGSTOP)
+            for limit_s in (0.01, 1000.0):
+                with pytest.raises(TimeoutError):
+                    solver.submit(problem, limit_s).result()
+            os.kill(pid, signal.SIGCONT)
+            solver._free.put(solver._free.get(timeout=60))  # it has finished the late call
+            assert solver.submit(problem, AMPLE_S).result(60).digest == solve(problem).digest
+            assert solver.warm_up()[0].result(60) == pid
+
+        os.kill(pid, signal.SIGSTOP)
+        with pytest.raises(TimeoutError):
+            solver.submit(problem, 0.01).result()
+        monkeypatch.setattr(solver_processes, "monotonic", lambda: time.monotonic() + 3601.0)
+        assert solver.submit(problem, AMPLE_S).result(60).digest == solve(problem).digest
+        assert solver.warm_up()[0].result(60) != pid
 
 
 def test_a_round_that_takes_too_long_does_not_affect_the_rounds_of_other_markets(solvers) -> None:

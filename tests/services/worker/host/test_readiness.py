@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from dispatcher.core.errors import MarketUnavailable, StaleWriter
+from services.worker.host.log_writer import StallTimer
 from services.worker.host.readiness import Readiness
 
 
@@ -17,7 +18,7 @@ class Lock:
 
 def readiness(lock: Any) -> tuple[Readiness, asyncio.Future[None]]:
     lost: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-    return Readiness("market", lock, lost), lost
+    return Readiness("market", lock, lost, StallTimer(lambda: None)), lost
 
 
 async def test_commands_are_accepted_from_the_first_load_on_and_not_during_another() -> None:
