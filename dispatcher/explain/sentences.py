@@ -437,7 +437,7 @@ def explain_shift(shift: Shift, currency: str, language: Language = ENGLISH) -> 
     message = N_("Your shift: {start} to {end}, {breaks} of breaks, {amount} gross.")
     texts = [_describe_shift(message, shift, currency, language)]
     if shift.HasField("quiet_since"):
-        time = format_market_time(timestamp_us(shift.quiet_since), language)
+        time = language.moment(shift.quiet_since.ToDatetime(language.time_zone))
         texts.append(language.gettext("It has no sign of work for a long time after {time}.", time=time))
     if shift.HasField("claim"):
         time = language.duration(compute_worked_s(shift.claim) - shift.worked.seconds)
@@ -450,8 +450,8 @@ def explain_shift(shift: Shift, currency: str, language: Language = ENGLISH) -> 
 def _describe_shift(message: str, shift: Shift, currency: str, language: Language) -> str:
     return language.gettext(
         message,
-        start=format_market_time(timestamp_us(shift.start_time), language),
-        end=format_market_time(timestamp_us(shift.end_time), language),
+        start=language.moment(shift.start_time.ToDatetime(language.time_zone)),
+        end=language.moment(shift.end_time.ToDatetime(language.time_zone)),
         breaks=language.duration(shift.breaks.seconds),
         amount=format_amount(shift.gross_minor_units, currency, language),
     )

@@ -403,7 +403,10 @@ async function load() {
     loadStanding(),
     loadMeasures(),
   ]);
-  const problem = parts.find((part) => part.status === "rejected")?.reason;
+  // A courier who has never been online has no measures yet.
+  const problem = parts
+    .map((part) => part.status === "rejected" && part.reason)
+    .find((error) => error && error.code !== "not_found");
   if (problem) $("hours-text").textContent = problem.message;
   busy = false;
   drawDecisions(); // last, because the parts above it would move its buttons during a tap
