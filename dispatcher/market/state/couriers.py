@@ -154,7 +154,8 @@ class CourierColumns:
         """Update the columns that follow from the courier's state, jobs and offer."""
         jobs = 0 if courier.state == courier_pb.COURIER_STATE_OFFLINE else len(courier.job_ids)
         has_offer = bool(courier.offer_id)
-        takes_offers = not courier.closing and not courier.HasField("break_start_time")
+        is_on_break = courier.hourly_wage > 0 and courier.HasField("break_start_time")
+        takes_offers = not courier.closing and not is_on_break
 
         self.available[number] = takes_offers and courier.state == courier_pb.COURIER_STATE_FREE
         self.jobs[number] = jobs
