@@ -270,7 +270,7 @@ async def test_choosing_an_earlier_recipient_fills_the_contact_and_another_addre
 
 async def test_a_profile_that_arrives_late_leaves_the_focus_where_the_shop_types(visit: Visit) -> None:
     page = visit.page
-    await visit.sign_in("client", "florist")
+    await visit.sign_in("client", "bookshop")
     await expect(page.locator("#no-orders")).to_be_visible()
     may_respond = asyncio.Event()
 
@@ -284,7 +284,7 @@ async def test_a_profile_that_arrives_late_leaves_the_focus_where_the_shop_types
     await start.fill("Carrer")
     may_respond.set()
 
-    await expect(page.get_by_role("combobox", name="Client", include_hidden=True)).to_have_value("florist")
+    await expect(page.get_by_role("combobox", name="Client", include_hidden=True)).to_have_value("bookshop")
     await expect(start).to_be_focused()
 
 
