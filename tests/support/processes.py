@@ -49,7 +49,7 @@ async def metric_of(server: ServerProcess, name: str, **labels: str) -> float:
 
 async def until(is_true: Callable[[], Awaitable[object]]) -> None:
     """Wait for something in another process."""
-    async with asyncio.timeout(60):
+    async with asyncio.timeout(180):
         while not await is_true():
             await asyncio.sleep(0.1)
 

@@ -188,8 +188,11 @@ class Router:
         market_id = ""
         sent = False
         retry_s = FIRST_RETRY_S
+        # A deadline that seems to have passed, as after a jump of the system's clock, still allows one attempt.
+        until_s = call.arrived_s + MAX_WAIT_S
 
-        while monotonic() < call.begin_by_s:
+        while monotonic() < until_s:
+            until_s = call.begin_by_s
             try:
                 market_id = market_id or route(call)
                 return await self._bus.request(market_id, call)

@@ -206,11 +206,11 @@ groups:
           action: "The server's log names the events. Keep the old primary's data, notify the people concerned, and replicate synchronously."
           page: *page
       - alert: BackupMissing
-        expr: gig_attention_items{kind="backup"} > 0
+        expr: gig_backup_failed == 1 or time() - (gig_backup_timestamp_seconds > 0) > 3 * 3600
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.market }}: the last backup has failed, or the newest one is more than 3 hours old"
+          summary: "The last backup has failed, or the newest one is more than 3 hours old"
           people: "If the disk fails now, the jobs and the pay since the newest backup are lost."
           action: "ListAttention and the server's log say why. Mount the disk of the backups, or make space on it."
           page: *page

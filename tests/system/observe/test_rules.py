@@ -145,9 +145,9 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
     ),
     "EventsLost": (30, counters(log_lost_events="5+0x300"), counters(log_lost_events="0+0x300")),
     "BackupMissing": (
-        30,
-        [f'gig_attention_items{{{M}, kind="backup"}} 1+0x300'],
-        [f'gig_attention_items{{{M}, kind="backup"}} 0+0x300'],
+        200,
+        ["gig_backup_failed 0+0x300", "gig_backup_timestamp_seconds 1+0x300"],
+        ["gig_backup_failed 0+0x300", "gig_backup_timestamp_seconds 1+60x300"],
     ),
     "JobsStuck": (
         30,

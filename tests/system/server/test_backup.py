@@ -12,7 +12,17 @@ from pathlib import Path
 import aiohttp
 from typer.testing import CliRunner, Result
 
-from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Job, JobState, Offer, delivery
+from gig.client import (
+    AsyncCourierClient,
+    AsyncOperatorClient,
+    AsyncRiderClient,
+    Job,
+    JobState,
+    Offer,
+    Retries,
+    Server,
+    delivery,
+)
 from gig.v1.access_service_pb2 import CreateKeyRequest
 from gig.v1.operations_service_pb2 import AdmitCourierRequest
 from gig.v1.oversight_service_pb2 import ATTENTION_KIND_BACKUP, ATTENTION_KIND_RESTORED
@@ -31,6 +41,8 @@ from tests.system.in_process import ServerTask
 from tests.system.server.conftest import SPEED, patient_policy
 
 ROLES = {"olu": "operator", "shop": "client", "eve": "client", "bo": "courier"}
+# An erasure and a backup get only the processor time that nothing else needs.
+PATIENT = Retries(limit_s=180)
 PHOTO = b"\xff\xd8\xff\xe0" + bytes(100)
 
 
@@ -82,7 +94,7 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
     async with new_market("--backups", str(backups)) as folder:
         folder.edit("gig.toml", "run_prometheus = true", "allow_private_endpoints = true")
         await folder.server.start()
-        target = folder.server.target
+        target = Server(folder.server.target, retries=PATIENT)
         wallet = Wallet(load_development_issuer(folder.path / "data"))
         tokens = {name: wallet.token(role, name) for name, role in ROLES.items()}
         olu = AsyncOperatorClient(target, "olu", tokens["olu"])
