@@ -88,15 +88,14 @@ def describe_lost_job(state: MarketState, lost_job: LostJob, now_us: int) -> str
 
 @decides(events_pb.ContactLost)
 def record_lost_contact(state: MarketState, request: events_pb.ContactLost, context: Context) -> str:
-    """Record lost contact with a courier who has picked up a job. Do nothing for other couriers, or a second time."""
+    """Record lost contact with a courier online who has picked up a job. Do nothing for others, or a second time."""
     courier = state.courier(request.courier_id)
-    job_ids = get_picked_up_job_ids(state, courier)
-    if job_ids and not courier.HasField("silent_since"):
+    if courier.state == courier_pb.COURIER_STATE_WITH_JOB and not courier.HasField("silent_since"):
         context.add(
             contact_lost=events_pb.ContactLost(
                 courier_id=courier.courier_id,
                 last_heard_time=timestamp(min(timestamp_us(request.last_heard_time), context.now_us)),
-                job_ids=job_ids,
+                job_ids=get_picked_up_job_ids(state, courier),
             )
         )
     return courier.courier_id

@@ -111,6 +111,7 @@ def test_jobs_before_the_pickup_return_to_the_queue_with_the_last_timeout(kind, 
     harness.wait(12 * HOUR)
     assert sorted(kinds(end(harness))) == ["courier_offline", event, "job_released"]
     assert (harness.state("first"), harness.state("second")) == (state, "QUEUED")
+    assert lose(harness) == []
     assert violations(harness.log) == []
 
 

@@ -497,7 +497,7 @@ def test_closed_doors_lead_to_attempts_returns_corrections_and_handovers(size):
         *(f"nobody there by the {by}" for by in REPORTERS),
         *(f"{name} corrected" for name in ("failed stop", "second attempt", "return")),
         *(f"handover before the {name}" for name in ("drop-off", "second attempt", "return")),
-        *job_pb.JobOutcome.keys(),
+        *{*job_pb.JobOutcome.keys()} - {"JOB_OUTCOME_TAKEN_BACK"},  # only a correction at the desk leads to that
         "attempt with cash and code",
     }
     reached = Counter()
