@@ -83,6 +83,8 @@ async def check_pay_tables(store: LogStore) -> AsyncIterator[PayTableCheck]:
     async with store.pool.acquire() as connection:
         for table in TABLES:
             await connection.execute(query("hide_table").format(table=table))
+        # Statements that this connection has prepared before would still name the stored tables.
+        await connection.execute("DISCARD PLANS")
 
         try:
             # A read-only transaction can write to temporary tables, and to no others.
