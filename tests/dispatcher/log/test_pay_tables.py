@@ -72,7 +72,8 @@ async def store(postgres) -> AsyncIterator[LogStore]:
 
 async def reset(store: LogStore) -> None:
     tables = (*PERSON_COLUMNS, "projection", "event")
-    await store.pool.execute("".join(f"DELETE FROM {one}; INSERT INTO {one} TABLE true_{one};" for one in tables))
+    statements = [f"DELETE FROM {table}; INSERT INTO {table} TABLE true_{table};" for table in tables]
+    await store.pool.execute("".join(statements))
 
 
 async def tamper(store: LogStore, table: str, place: int, statement: str) -> str:
