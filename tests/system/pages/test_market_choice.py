@@ -83,14 +83,14 @@ async def test_the_workers_page_shows_the_work_in_the_chosen_market(markets: Two
     page = markets.page
     token = markets.server.wallet.token("courier", "bo")
     await open_signed_out(page, markets.address(f"/me?market=paris#token={token}"))
-    await expect(page.locator("#hours-text")).to_contain_text("online")
+    await expect(page.locator("#hours-text")).to_contain_text("waiting for jobs")
     await expect(page.locator("#standing")).to_contain_text("good standing")
     await expect(page).to_have_url(markets.address("/me?market=paris"))
     await page.get_by_role("button", name="Menu").click()
     await expect(page.locator("#menu a")).to_have_attribute("href", "/courier?market=paris")
     await page.get_by_role("combobox", name="Market", exact=True).select_option("lyon")
     await expect(page).to_have_url(markets.address("/me?market=lyon"))
-    await expect(page.locator("#hours-text")).to_contain_text("bo")
+    await expect(page.locator("#hours-text")).to_have_text("You were not online in this period.")
 
 
 @pytest.mark.parametrize(("role", "path"), [("courier", "/courier"), ("operator", "/")])
