@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 from collections.abc import AsyncGenerator, Collection
 from contextlib import aclosing
+from dataclasses import replace
 from datetime import datetime
 from types import TracebackType
 from typing import Any, ClassVar, Self
@@ -35,6 +36,8 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 
 # The server reads this as the id of the caller.
 ME = "(me)"
+# Seconds that a call waits for an erasure, which searches the market's whole log.
+ERASURE_LIMIT_S = 900.0
 
 
 def _get_method_option(request: Message, extension: Any) -> Any:
@@ -310,6 +313,7 @@ class AsyncPerson(AsyncClient):
         """Remove your identity from the market. This cannot be undone.
 
         While you owe money or are owed money, the erasure waits, and the response has the field ``postponed``.
+        In an old market an erasure takes minutes, so this call waits for up to 15 min.
 
         Args:
             request_id: An idempotency key. Empty for a new one.
@@ -321,4 +325,6 @@ class AsyncPerson(AsyncClient):
         request = transparency_pb.EraseMyDataRequest(
             request_id=request_id or new_request_id(), person_id=self._person_id
         )
-        return await self._connection.call(self._connection.transparency.EraseMyData, request)
+        retries = self._connection.retries
+        patient = replace(retries, limit_s=max(retries.limit_s, ERASURE_LIMIT_S))
+        return await self._connection.call(self._connection.transparency.EraseMyData, request, patient)

@@ -18,6 +18,7 @@ from typing import Annotated, Any, Literal
 import typer
 
 from load_tests.benchmarks import (
+    age,
     crash,
     estimates,
     failover,
@@ -55,6 +56,8 @@ for _name, _benchmark in BENCHMARKS.items():
     bench.command(_name)(build_command(_benchmark))
 # This benchmark needs a file that users must get from Wolt, so `gig bench all` leaves it out.
 bench.command("estimates")(build_command(estimates.BENCHMARK))
+# A history that is long enough to show anything takes minutes to build, so it leaves out this one too.
+bench.command("age")(build_command(age.BENCHMARK))
 
 
 @dataclass(slots=True, kw_only=True)

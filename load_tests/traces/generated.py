@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from typing import Any
+
 import numpy as np
 import pyarrow as pa
 
-from dispatcher.core.times import HOUR_US, SECOND
+from dispatcher.core.times import DAY_US, HOUR_US, SECOND
 from geo.units import Floats, Ints
 from load_tests.traces.reading import Trace
 from load_tests.traces.schema import OFFERS, REQUESTS, SHIFTS, STOPS, Tally, build_table
@@ -105,6 +108,41 @@ def generate_day(
         offers=OFFERS.empty_table(),
         tally=Tally(rows=requests),
         stops=_draw_stops(np.random.default_rng([seed, 1]), pickup, dropoff, stops_share),
+    )
+
+
+def generate_days(
+    start_us: int, days: int, requests: int, couriers: int, clients: int, hours: tuple[int, int]
+) -> Trace:
+    """Generate consecutive days, on which the same couriers serve the same clients.
+
+    Args:
+        start_us: The midnight at which the first day begins, in Unix microseconds.
+        days: The number of days. Each has its number as its seed.
+        requests: The number of rides on each day.
+        couriers: The number of couriers. All work for the whole of ``hours``.
+        clients: The number of clients, who order in turn.
+        hours: The full hours at which each day begins and ends.
+    """
+    traces = [generate_day(requests, couriers, seed, all_day=True, hours=hours) for seed in range(days)]
+    offsets_us = start_us - START_US + np.arange(days) * DAY_US
+
+    def join(tables: list[pa.Table], *time_columns: str) -> dict[str, Any]:
+        table = pa.concat_tables(tables)
+        shift_us = np.repeat(offsets_us, len(tables[0]))
+        times = {name: table[name].cast(pa.int64()).to_numpy() + shift_us for name in time_columns}
+        return dict(zip(table.column_names, table.columns, strict=True)) | times
+
+    numbers = range(days * requests)
+    rides = join([trace.requests for trace in traces], "request_time")
+    rides["request_id"] = [f"job-{number}" for number in numbers]
+    rides["client_id"] = [f"client-{number % clients}" for number in numbers]
+    shifts = join([trace.shifts for trace in traces], "online_time", "offline_time")
+    return replace(
+        traces[0],
+        requests=build_table(REQUESTS, rides),
+        shifts=build_table(SHIFTS, shifts),
+        tally=Tally(rows=len(numbers)),
     )
 
 

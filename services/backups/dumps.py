@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import signal
 import subprocess
 import tempfile
@@ -18,6 +17,7 @@ from urllib.parse import unquote
 from dispatcher.log.backup import BackupError
 from services.addresses import index as address_index
 from services.runtime.process import end_with_parent
+from services.runtime.progress import ProgressCallback
 
 # Photos lie beside the dumps. A server loads the addresses from the map's file.
 TABLES_WITHOUT_ROWS = ("proof_file", "address_index", "address_market", *address_index.TABLES)
@@ -25,6 +25,8 @@ TABLES_WITHOUT_ROWS = ("proof_file", "address_index", "address_market", *address
 HEADER_LINES = 30
 # Since version 17, pg_restore writes this setting, which earlier servers refuse.
 NEW_SETTING = b"SET transaction_timeout"
+# The bytes of SQL that pass from pg_restore to psql at a time.
+BLOCK_BYTES = 2**20
 
 
 def write_dump(programs: Path, dsn: str, snapshot: str, file: Path) -> None:
@@ -35,24 +37,27 @@ def write_dump(programs: Path, dsn: str, snapshot: str, file: Path) -> None:
         pass
 
 
-def load_dump(programs: Path, dsn: str, file: Path, *, before: str, after: str) -> None:
+def load_dump(programs: Path, dsn: str, file: Path, *, before: str, after: str, report: ProgressCallback) -> None:
     """Load a dump in one transaction, between the statements ``before`` and ``after``. Raises BackupError."""
-    restore_options = ["--no-owner", "--no-privileges", "--no-comments", "--no-tablespaces", "--file=-", str(file)]
+    restore_options = ["--no-owner", "--no-privileges", "--no-comments", "--no-tablespaces", "--file=-"]
     # A terse error does not quote rows, which hold personal data.
     psql_options = ["--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", "--set=VERBOSITY=terse"]
 
     with (
+        file.open("rb", buffering=0) as dump,
         _run(programs / "psql", psql_options, dsn, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as psql,
         suppress(BrokenPipeError),  # psql has failed, and its own message says why
     ):
         assert psql.stdin is not None, "it is a pipe"
         psql.stdin.write(f"BEGIN; SET LOCAL client_min_messages = error; {before};\n".encode())
 
-        with _run(programs / "pg_restore", restore_options, stdout=subprocess.PIPE) as pg_restore:
+        with _run(programs / "pg_restore", restore_options, stdin=dump, stdout=subprocess.PIPE) as pg_restore:
             assert pg_restore.stdout is not None, "it is a pipe"
             header = islice(pg_restore.stdout, HEADER_LINES)
             psql.stdin.writelines(line for line in header if not line.startswith(NEW_SETTING))
-            shutil.copyfileobj(pg_restore.stdout, psql.stdin)
+            while block := pg_restore.stdout.read(BLOCK_BYTES):
+                psql.stdin.write(block)
+                report(dump.tell() / file.stat().st_size)  # pg_restore moves this position
 
         psql.stdin.write(f"RESET search_path; {after}; COMMIT;\n".encode())
 

@@ -22,6 +22,7 @@ from services.backups.dumps import load_dump
 from services.backups.folder import DATA_FILES, DUMP, MARKET_FILES, SHARED, Manifest, compute_checksum
 from services.backups.writing import fetch_logs
 from services.local.postgres_programs import find_client_programs
+from services.runtime.progress import ProgressCallback
 from services.runtime.settings import FILE, Settings, resolve
 from services.worker.recovery.restoring import restore
 
@@ -124,7 +125,12 @@ async def check_empty(dsn: str) -> None:
 
 
 async def restore_database(
-    backup: Path, manifest: Manifest, dsn: str, postgres_bin: Path | None, damaged: Mapping[str, str]
+    backup: Path,
+    manifest: Manifest,
+    dsn: str,
+    postgres_bin: Path | None,
+    damaged: Mapping[str, str],
+    report: ProgressCallback,
 ) -> None:
     """Load the dump and the photos into a database that passes ``check_empty``. Then call ``end_restore``.
 
@@ -140,7 +146,7 @@ async def restore_database(
             drop_tables = f"DROP TABLE IF EXISTS migration, {', '.join(tables)}"
 
         block_markets = f"UPDATE market SET epoch = {RESTORING}"
-        load_dump(programs, dsn, backup / DUMP, before=drop_tables, after=block_markets)
+        load_dump(programs, dsn, backup / DUMP, before=drop_tables, after=block_markets, report=report)
         await migrate(connection)
 
         for market_id, job_id, sha256, time, checksum in manifest.photos:

@@ -1,14 +1,19 @@
-"""Report the progress of long work, and show it as a bar."""
+"""Report the progress of long work, and show it as a bar or in a log."""
 
 from __future__ import annotations
 
+import logging
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from time import monotonic
 from typing import Protocol
 
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeElapsedColumn
+
+# Wall seconds between two lines about the progress in a server's log.
+LOG_EVERY_S = 10.0
 
 
 class ProgressCallback(Protocol):
@@ -26,6 +31,19 @@ class ProgressCallback(Protocol):
 
 def ignore_progress(share: float | None, text: str = "") -> None:
     """Ignore the progress."""
+
+
+def log_progress(logger: logging.Logger, description: str) -> ProgressCallback:
+    """Return a callback that logs the progress every LOG_EVERY_S seconds. Short work logs nothing."""
+    due_s = monotonic() + LOG_EVERY_S
+
+    def report(share: float | None, text: str = "") -> None:
+        nonlocal due_s
+        if monotonic() >= due_s:
+            due_s = monotonic() + LOG_EVERY_S
+            logger.info("%s: %.0f %%", text or description, 100 * (share or 0))
+
+    return report
 
 
 @contextmanager

@@ -8,16 +8,20 @@ import logging
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
 from contextlib import asynccontextmanager, suppress
-from typing import Any
+from time import monotonic
+from typing import Any, TypeVar
 
 from services.runtime.logs import redacted_traceback
 
 log = logging.getLogger(__name__)
+T = TypeVar("T")
 
 # Wall seconds until a task that still runs is cancelled again.
 CANCEL_EVERY_S = 0.1
 # Wall seconds between two full garbage collections. Each pauses the process while it scans all objects.
 COLLECT_EVERY_S = 3600.0
+# Wall seconds for which long work may block the event loop.
+TURN_S = 0.005
 
 
 def start_task(work: Coroutine[Any, Any, None], running: set[asyncio.Task[None]]) -> None:
@@ -25,6 +29,16 @@ def start_task(work: Coroutine[Any, Any, None], running: set[asyncio.Task[None]]
     task = asyncio.create_task(work)
     running.add(task)
     task.add_done_callback(running.discard)
+
+
+async def take_turns(items: AsyncIterator[T]) -> AsyncIterator[T]:
+    """Yield the items, and let other tasks run every TURN_S seconds."""
+    pause_at_s = monotonic() + TURN_S
+    async for item in items:
+        yield item
+        if monotonic() >= pause_at_s:
+            await asyncio.sleep(0)
+            pause_at_s = monotonic() + TURN_S
 
 
 async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:

@@ -54,6 +54,7 @@ from services.worker.methods.zones import ZoneReader
 from services.worker.privacy.erasures import Erasures
 from services.worker.privacy.retention import Retention
 from services.worker.recovery.snapshots import Snapshots
+from services.worker.recovery.summaries import Summaries
 from services.worker.streams.connection import Connection
 from services.worker.views.attention_sources import AttentionLimits
 from services.worker.views.page_tokens import decrypt_token, encrypt_token
@@ -277,8 +278,11 @@ class MarketSupervisor:
 
         self.dispatch = Dispatch(host.dispatch_parts, shared.solver, metrics)
         self._erasures = Erasures(host.erasure_parts, dsn)
-        snapshots = Snapshots(host.runtime, host.snapshots, dsn)
-        self._periodic_tasks = (shared.snapshots, snapshots), (shared.retention, Retention(host.runtime, dsn))
+        self._periodic_tasks = (
+            (shared.snapshots, Snapshots(host.runtime, host.snapshots, dsn)),
+            (shared.snapshots, Summaries(host.runtime, host.snapshots, dsn, shared.seal_process)),
+            (shared.retention, Retention(host.runtime, dsn)),
+        )
 
         no_offers = NoOffers(dsn, config.table, shared.rerun_process)
         transparency = TransparencyService(host.runtime, host.readings, no_offers, self._erasures, dsn)

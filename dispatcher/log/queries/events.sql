@@ -99,6 +99,7 @@ WITH
     stages AS (DELETE FROM retention WHERE market_id IN (SELECT market_id FROM unfinished)),
     rewrites AS (DELETE FROM rewriting WHERE market_id IN (SELECT market_id FROM unfinished)),
     erasures AS (DELETE FROM erasure WHERE market_id IN (SELECT market_id FROM unfinished)),
+    measures AS (DELETE FROM whole_measures WHERE market_id IN (SELECT market_id FROM unfinished)),
     snapshots AS (DELETE FROM snapshot WHERE market_id IN (SELECT market_id FROM unfinished))
 SELECT true FROM unfinished
 

@@ -29,6 +29,7 @@ WHERE snapshot.market_id = $1
 
 -- name: drop_old_snapshots
 -- Old snapshots contain old positions. The latest one stays, because a restart needs it.
+WITH measures AS (DELETE FROM whole_measures WHERE market_id = $1 AND sequence <= $2)
 DELETE FROM snapshot
 WHERE market_id = $1 AND sequence <= $2
     AND sequence < (SELECT max(sequence) FROM snapshot WHERE market_id = $1)
@@ -52,3 +53,15 @@ WHERE market_id = $1
     AND (SELECT extract(epoch FROM time) * 1000000 FROM event WHERE market_id = $1 AND sequence = snapshot.sequence)
         < $2::bigint
 ORDER BY sequence DESC LIMIT 1
+
+-- name: whole_measures
+SELECT measures FROM whole_measures WHERE market_id = $1
+
+-- name: save_whole_measures
+-- Only the market's writer ($2) can save them.
+INSERT INTO whole_measures (market_id, sequence, measures)
+SELECT market_id, $3, $4 FROM market WHERE market_id = $1 AND epoch = $2
+ON CONFLICT (market_id) DO UPDATE SET sequence = excluded.sequence, measures = excluded.measures
+
+-- name: rewrite_whole_measures
+UPDATE whole_measures SET measures = $2 WHERE market_id = $1

@@ -49,11 +49,12 @@ async def fetch_hashes(log: LogReader, paths: Sequence[Sequence[range]]) -> list
 
 
 def seal_in_process(dsn: str, market_id: str) -> bool:
+    """Run ``seal_batch`` on a connection of its own."""
+    return run_connected(dsn, lambda connection: seal_batch(connection, market_id))
+
+
+async def seal_batch(connection: Connection, market_id: str) -> bool:
     """Seal the next batch of events, and return whether more may follow. Raises DamagedLog."""
-    return run_connected(dsn, lambda connection: _seal(connection, market_id))
-
-
-async def _seal(connection: Connection, market_id: str) -> bool:
     log = LogReader(connection, market_id)
     rows = []
 

@@ -106,7 +106,7 @@ class ServerProcess:
                     stderr=output,
                     process_group=0,
                     preexec_fn=end_with_parent(signal.SIGTERM),
-                    env=_clean_environment(),
+                    env=clean_environment(),
                 )
 
             await self._wait_until_ready(ready_file)
@@ -182,7 +182,7 @@ def list_process_tree(pid: int) -> list[int]:
         return []
 
 
-def _clean_environment() -> dict[str, str]:
+def clean_environment() -> dict[str, str]:
     """Return the environment without GIG_ settings, so that only the flags count. Keep the folder of PostgreSQL."""
     exempt_name = "GIG_POSTGRES_BIN"
     environment = {

@@ -35,7 +35,7 @@ from load_tests.traces.request_stops import build_job_stops, compute_pickup_load
 from load_tests.traces.schema import GOODS
 
 # The longest time range of a replay. It needs a limit because a market has work in every minute, even without requests.
-MAX_DAYS = 366
+MAX_DAYS = 3 * 366
 # A pickup that is requested further ahead is taken for an error of the records: it moves neither shifts nor the window.
 MAX_BOOKING_US = 90 * DAY_US
 # Drawn shifts assume that a booking needs a courier from this long before its pickup.

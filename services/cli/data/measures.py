@@ -16,13 +16,15 @@ from dispatcher.core.formatting import format_moment
 from dispatcher.core.times import LATEST_US, SECOND
 from dispatcher.measures import CATALOGUE, Measures, Reading, Window
 from dispatcher.measures.declaration import Family, Measure, to_named_values
+from dispatcher.measures.records.window import WHOLE_LOG
 from dispatcher.measures.report import format_catalogue, serialise_reading
 from dispatcher.measures.units import format_value
 from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.output import print_table
-from services.cli.stored_log import apply_log, find_log_time_zone
+from services.cli.stored_log import apply_log, find_log_time_zone, open_log_as_of_now
 from services.runtime.settings import Settings
+from services.worker.recovery.summaries import load_whole_measures
 
 Since = Annotated[
     str | None,
@@ -61,7 +63,13 @@ async def measures(
 
     window = await _parse_window(since, until, source, settings)
     market_measures = Measures(window=window)
-    await apply_log(market_measures.apply, source, settings, "measuring")
+    if source is None and window == WHOLE_LOG:
+        async with open_log_as_of_now(settings) as log:
+            market_measures = await load_whole_measures(log)
+
+    await apply_log(
+        market_measures.apply, source, settings, "measuring", lambda log: log.read(market_measures.sequence)
+    )
     market_measures.advance_to(market_measures.records.now_us)
     reading = Reading(market_measures)
 

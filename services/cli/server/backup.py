@@ -27,6 +27,7 @@ from services.cli import options
 from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.output import show_progress
 from services.cli.stored_log import check_stored_log, find_stored_database, open_database, run_database
+from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings, resolve
 from services.worker.recovery.restoring import restore as replay_events
 
@@ -64,7 +65,7 @@ async def backup(
         await _verify(folder, settings, as_json=as_json)
         return
 
-    with run_database(await find_stored_database(settings), settings) as dsn:
+    with run_database(await find_stored_database(settings), settings) as dsn, progress_bar("backing up"):
         path, manifest = await write_backup(folder, settings, dsn)
 
     sequences = {market_id: log.last_sequence for market_id, log in manifest.logs.items()}
@@ -97,7 +98,8 @@ async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
     with tempfile.TemporaryDirectory(prefix="gig-verify-") as scratch:
         Path(scratch).chmod(0o711)  # PostgreSQL may run as another user
         with run_database("", settings.model_copy(update={"data_dir": Path(scratch)})) as dsn:
-            await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged)
+            with progress_bar("restoring") as report:
+                await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged, report)
             async with await open_pool(dsn, 1) as pool:
                 for market_id in manifest.logs:
                     verifier = LogVerifier()
@@ -140,7 +142,8 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
         await restoring.check_empty(dsn)
         for warning in restoring.restore_files(path, manifest, settings, damaged):
             warn(warning)
-        await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged)
+        with progress_bar("restoring") as report_share:
+            await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged, report_share)
 
         async with await open_pool(dsn, 2) as pool:
             if until is not None:

@@ -1,4 +1,4 @@
-"""LogService: signed checkpoints of the log, and receipts for statements. Events are sealed only when somebody asks."""
+"""LogService: signed checkpoints of the log, and receipts for statements. A call seals the newest events."""
 
 from __future__ import annotations
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import calendar
 from concurrent.futures import BrokenExecutor
-from datetime import date
+from datetime import date, tzinfo
 from typing import cast
 
 from dispatcher.core.errors import InvalidField, MarketUnavailable, NotAllowed
 from dispatcher.core.messages import value_name
 from dispatcher.core.roles import Role
-from dispatcher.core.times import HOUR_US
+from dispatcher.core.time_zones import to_local_day
+from dispatcher.core.times import DAY_US, HOUR_US
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import Market, queries
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -19,6 +20,9 @@ from services.calls.call import Call
 from services.reports.request import ReportKind, Request
 from services.runtime.warm_process import run_in_child
 from services.worker.host.market_runtime import MarketRuntime
+
+# The present notice describes the offers of at least this time, from the first day of a month on.
+MIN_NOTICE_PERIOD_US = 14 * DAY_US
 
 
 class Reports:
@@ -32,7 +36,8 @@ class Reports:
 
     async def get(self, call: Call[transparency_pb.GetReportRequest]) -> transparency_pb.GetReportResponse:
         """Return the document as the caller's role may read it. Raises InvalidField, NotAllowed and WrongState."""
-        request = _parse_request(call)
+        market = self._runtime.market
+        request = _parse_request(call, queries.time_zone(market), market.time_us)
         variant = (value_name(transparency_pb.ReportFormat, call.request.format), call.language)
 
         rules = await self._runtime.read(_get_policy_edition)  # the log is now durable
@@ -57,7 +62,7 @@ def _get_policy_edition(market: Market) -> tuple[int, bytes]:
     return queries.policy(market).version, announced.SerializeToString() if announced else b""
 
 
-def _parse_request(call: Call[transparency_pb.GetReportRequest]) -> Request:
+def _parse_request(call: Call[transparency_pb.GetReportRequest], zone: tzinfo, last_event_us: int) -> Request:
     first = call.request.first_month
     last = call.request.last_month
     kind = ReportKind(value_name(transparency_pb.ReportKind, call.request.kind))
@@ -70,6 +75,9 @@ def _parse_request(call: Call[transparency_pb.GetReportRequest]) -> Request:
         raise InvalidField("last_month", f"{last} is before first_month {first}")
 
     since = date.fromisoformat(f"{first}-01") if first else None
+    if kind is ReportKind.NOTICE and not first and not last:
+        since = to_local_day(last_event_us - MIN_NOTICE_PERIOD_US, zone).replace(day=1)
+
     until = None
     if last:
         month = date.fromisoformat(f"{last}-01")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import logging
 import tempfile
 import zipfile
 from collections.abc import AsyncIterator
@@ -41,12 +42,16 @@ from gig.v1 import series_pb2 as series_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.types_pb2 import Reason
+from services.runtime.progress import log_progress
+from services.runtime.tasks import take_turns
 from services.worker.host.devices import list_devices
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.memory import Readings
 from services.worker.privacy.courier_trail import CourierTrail, Row
 from services.worker.privacy.export_schema import SCHEMA_FILE, build_schema
 from services.worker.privacy.media_types import detect_media_type
+
+log = logging.getLogger(__name__)
 
 # Bytes of a chunk.
 CHUNK_BYTES = 64 * 1024
@@ -125,7 +130,7 @@ async def _build_archive(runtime: MarketRuntime, readings: Readings, person_id: 
             archive.writestr(SCHEMA_FILE, json.dumps(build_schema(), indent=1))
             for name, rows in files.items():
                 with archive.open(name, "w") as entry:
-                    async for row in rows:
+                    async for row in take_turns(rows):
                         visible_row = row if is_courier else _without_sequences(row)
                         entry.write((json.dumps(visible_row, ensure_ascii=False) + "\n").encode())
 
@@ -203,7 +208,7 @@ async def _read_jobs(pool: asyncpg.Pool, market_id: str, person_id: str) -> Asyn
 
 async def _read_dropoffs(pool: asyncpg.Pool, market_id: str, courier_id: str) -> dict[str, tuple[float, float]]:
     dropoffs = {}
-    async for row in _read_rows(pool, "jobs_of_person", market_id, courier_id):
+    async for row in take_turns(_read_rows(pool, "jobs_of_person", market_id, courier_id)):
         job = job_pb.Job.FromString(row["body"])
         position = job.stops[-1].place.position
         dropoffs[job.job_id] = position.latitude, position.longitude
@@ -331,8 +336,10 @@ async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, la
         policy_pb.Policy(currency_code=currency_code).SerializeToString(),
     )
 
+    report = log_progress(log, "an export reads the log")
     for after in range(0, last, EVENTS_PER_QUERY):
         until = min(after + EVENTS_PER_QUERY, last)
         rows = await pool.fetch(query("read_of_courier"), market_id, after, until, *marks)
         await asyncio.to_thread(trail.add, [row["body"] for row in rows])
+        report(until / last)
     trail.finish()

@@ -25,12 +25,14 @@ from dispatcher.log.store import LogReader, compress_snapshot, run_connected
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import TouchedRecords
 from services.runtime.logs import redact_error
+from services.runtime.progress import log_progress
 from services.runtime.warm_process import background_process
 from services.worker.host.erasure import ErasureGuard
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.recovery.loading import Loader
 from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.snapshots import INCOMPLETE, SnapshotSchedule, parse_measures
+from services.worker.recovery.summaries import load_whole_measures
 from services.worker.streams.sessions import Sessions
 
 log = logging.getLogger(__name__)
@@ -70,6 +72,13 @@ def rename_snapshot(
             return None
 
     return run_connected(dsn, work)
+
+
+def rename_whole_measures(dsn: str, market_id: str, erased: Erased) -> bytes:
+    """Return the stored measures of the whole log, pseudonymised and compressed."""
+    measures = run_connected(dsn, lambda connection: load_whole_measures(LogReader(connection, market_id)))
+    measures.rename(erased.person_id, erased.pseudonym)
+    return compress_snapshot(measures.to_json().encode())
 
 
 def _rename_in_snapshot(market: Market, measures: str, erased: Erased, touched: TouchedRecords) -> RenamedSnapshot:
@@ -144,6 +153,7 @@ class LogRewriting:
         # The number of rewritten events, and the records that they concern.
         self._event_count = 0
         self._touched = TouchedRecords()
+        self._report = log_progress(log, "an erasure searches the log")
 
     async def run(self) -> int:
         """Erase the person, and return the number of rewritten events."""
@@ -156,6 +166,7 @@ class LogRewriting:
             # No snapshot is newer than this event, so the search finds every record to rename in the snapshots.
             await self._search_until(self._runtime.durable_sequence)
             await self._rename_snapshots()
+            await self._rename_whole_measures()
 
             # Only this transaction sees the rewritten log.
             loader = self._parts.loader
@@ -191,6 +202,7 @@ class LogRewriting:
             events = await self._run_in_process(search_log, self._erased, self._searched_until, until)
             await self._write(events)
             self._searched_until = until
+            self._report(until / sequence)
             await asyncio.sleep(COOLDOWN_FACTOR * (monotonic() - began_s))
 
     async def _search_tail(self) -> None:
@@ -222,6 +234,10 @@ class LogRewriting:
 
         # If the newest snapshots were deleted, the next snapshot is due earlier.
         self._parts.snapshots.begin_interval(latest)
+
+    async def _rename_whole_measures(self) -> None:
+        packed = await self._run_in_process(rename_whole_measures, self._erased)
+        await self._connection.execute(query("rewrite_whole_measures"), self._runtime.market_id, packed)
 
     async def _run_in_process(self, work: Callable[..., T], *arguments: object) -> T:
         return await asyncio.wrap_future(self._process.submit(work, self._dsn, self._runtime.market_id, *arguments))

@@ -6,7 +6,6 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
-from time import monotonic
 
 from dispatcher.core.errors import DamagedLog, TablesBehind
 from dispatcher.log.files import replay_error
@@ -14,6 +13,7 @@ from dispatcher.log.store import FROM_THE_END, LogNews, LogReader, read_news
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
+from services.runtime.tasks import take_turns
 from services.worker.failures import Failures, Loop
 from services.worker.host.applied_event import AppliedEvent, capture_event
 from services.worker.host.memory import Database
@@ -24,10 +24,6 @@ from services.worker.streams.messages import RECENT_EVENTS, RecentMessages
 from services.worker.streams.publication import apply_to_measures
 
 log = logging.getLogger(__name__)
-
-
-# Wall seconds for which loading a copy may block the event loop.
-SLICE_S = 0.005
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,15 +212,11 @@ class Loader:
 
 
 async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator[events_pb.Event]:
-    """Yield the events with a sequence above ``after``, up to ``last``. Let other tasks run every SLICE_S seconds."""
-    pause_at_s = monotonic() + SLICE_S
-    async for event in reader.read(after):
+    """Yield the events with a sequence above ``after``, up to ``last``. Let other tasks run meanwhile."""
+    async for event in take_turns(reader.read(after)):
         if event.sequence > last:
             return
         yield event
-        if monotonic() >= pause_at_s:
-            await asyncio.sleep(0)
-            pause_at_s = monotonic() + SLICE_S
 
 
 def _missing_event_error(reader: LogReader, market: Market) -> DamagedLog:

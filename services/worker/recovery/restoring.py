@@ -1,4 +1,4 @@
-"""Restore a market from the events of a backup: its log, its projections and a snapshot with the measures."""
+"""Restore a market from the events of a backup: its log, its projections, its snapshots and its summaries."""
 
 from __future__ import annotations
 
@@ -12,12 +12,15 @@ from dispatcher.log.files import replay_error
 from dispatcher.log.ownership import hold_market
 from dispatcher.log.projections import Projections, Rows
 from dispatcher.log.store import LogStore
+from dispatcher.log.tree.stored import seal_batch
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market import Market
 from dispatcher.measures import Measures
+from dispatcher.measures.records.window import WHOLE_LOG
 from gig.v1 import events_pb2 as events_pb
 from services.worker.host.applied_event import capture_event
 from services.worker.recovery.snapshots import SnapshotSchedule, save_snapshot
+from services.worker.recovery.summaries import save_whole_measures
 
 BATCH_SIZE = 5_000
 INT64 = 2**63
@@ -54,6 +57,7 @@ async def restore(
 
         market = Market.new()
         measures = Measures()
+        whole_measures = Measures(window=WHOLE_LOG)
         verifier = LogVerifier()
         schedule = SnapshotSchedule()
 
@@ -64,18 +68,22 @@ async def restore(
                 try:
                     _add_rows(rows, market, event)
                     measures.apply(event)
+                    whole_measures.apply(event)
                     verifier.check(event)
                 except Exception as error:  # a damaged event can raise any exception
                     raise replay_error(market_id, event, error) from None
 
             await store.append(batch)
             await projections.write(rows)
+            async with pool.acquire() as connection:
+                await seal_batch(connection, market_id)
             if schedule.is_due(market.sequence):
                 await save_snapshot(store, market, measures)
                 schedule.begin_interval(market.sequence)
             report(market.sequence)
 
         await save_snapshot(store, market, measures)
+        await save_whole_measures(store, store.epoch, whole_measures)
         await store.end_restore()
     return verifier
 

@@ -153,6 +153,16 @@ async def test_no_document_names_a_person(market: HandMarket) -> None:
         assert MARK not in (await get(market, role, kind, form)).content.decode()
 
 
+@pytest.mark.parametrize(("days", "first_day"), [(44, "2028-02-01"), (46, "2028-03-01"), (400, "2029-02-01")])
+async def test_the_present_notice_begins_with_the_month_of_two_weeks_ago(
+    market: HandMarket, days: int, first_day: str
+) -> None:
+    await work(market, 1)  # on 30 January 2028
+    market.clock.wait(days * 86_400)
+    await work(market, 1)
+    assert (await data(market, Role.COURIER, ReportKind.NOTICE))["start_time"].startswith(f"{first_day}T00:00")
+
+
 async def test_a_period_has_whole_months_in_the_time_zone_of_the_market(market: HandMarket) -> None:
     for days in (10, 30, 0):
         await work(market, 1)

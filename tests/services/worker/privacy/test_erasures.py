@@ -42,6 +42,7 @@ from services.worker.privacy import erasures, log_rewriting
 from services.worker.privacy.erasures import DAY_S, MAX_ERASURES_PER_DAY, Erasure, ErasureQuota, Erasures
 from services.worker.recovery.loading import Loader
 from services.worker.recovery.market_copy import MarketCopy
+from services.worker.recovery.summaries import extend_whole_measures, load_whole_measures
 from tests.support.accounts import payment_of
 from tests.support.hosting import calls_of, market_host
 from tests.support.kit import HERE, call_by, intervention, place_at, spec
@@ -120,6 +121,8 @@ class Lives:
         for row in await self.pool.fetch("SELECT body, measures FROM snapshot WHERE market_id = $1", self.market_id):
             found += ["snapshot"] * (name in zlib.decompress(row["body"]))
             found += ["measures"] * (f'"{person}"'.encode() in zlib.decompress(row["measures"]))
+        if f'"{person}"' in (await load_whole_measures(LogReader(self.pool, self.market_id))).to_json():
+            found.append("whole measures")
         if await self.pool.fetchval("SELECT count(*) FROM erasure WHERE market_id = $1", self.market_id):
             found.append("erasure")
 
@@ -189,13 +192,15 @@ async def test_an_erased_person_is_in_neither_the_log_nor_memory(lives) -> None:
     await host.runtime.current_tables()
     await host.save_snapshot()
     earlier = await lives.snapshots()
+    async with lives.pool.acquire() as connection:
+        await extend_whole_measures(connection, lives.market_id, host.database.store.epoch)
 
     erased = await lives.erase(PERSON)
     assert erased.events >= 4
     await host.runtime.current_tables()
     assert await lives.names(PERSON) == []
     assert await lives.snapshots() == earlier
-    assert set(await lives.names(OTHER)) >= {"job", "event bodies", "snapshot"}
+    assert set(await lives.names(OTHER)) >= {"job", "event bodies", "snapshot", "whole measures"}
     assert (await folded(host)).snapshot() == host.market.snapshot()
     assert OTHER in queries.couriers(host.market)
 

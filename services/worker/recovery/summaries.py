@@ -1,0 +1,91 @@
+"""Keep two summaries of the whole log close to its end: its Merkle tree, and its measures.
+
+A receipt, a report and `gig measures` then read only the newest events, however old the market is.
+"""
+
+from __future__ import annotations
+
+import logging
+import zlib
+from concurrent.futures import BrokenExecutor
+from contextlib import suppress
+
+from dispatcher.log.sql import DATABASE_ERRORS, Connection, query
+from dispatcher.log.store import LogReader, compress_snapshot, run_connected
+from dispatcher.log.tree.stored import seal_in_process
+from dispatcher.measures import Measures
+from dispatcher.measures.records.window import WHOLE_LOG
+from services.runtime.logs import redact_error
+from services.runtime.tasks import PeriodicTask
+from services.runtime.warm_process import WarmProcess
+from services.worker.host.market_runtime import MarketRuntime
+from services.worker.recovery.snapshots import SnapshotSchedule
+
+log = logging.getLogger(__name__)
+
+# The number of events by which the summaries may lag. Adding them takes a few seconds.
+MAX_LAG = 10_000
+
+
+async def load_whole_measures(reader: LogReader) -> Measures:
+    """Return the stored measures of the whole log, or those of an empty log if they cannot be used."""
+    packed = await reader.database.fetchval(query("whole_measures"), reader.market_id)
+    with suppress(zlib.error, ValueError):
+        return Measures.from_json(zlib.decompress(packed or b"").decode())
+    return Measures(window=WHOLE_LOG)
+
+
+async def save_whole_measures(reader: LogReader, epoch: int, measures: Measures) -> None:
+    """Store the measures of the whole log, unless a later epoch has begun."""
+    packed = compress_snapshot(measures.to_json().encode())
+    await reader.database.execute(query("save_whole_measures"), reader.market_id, epoch, measures.sequence, packed)
+
+
+async def extend_whole_measures(connection: Connection, market_id: str, epoch: int) -> int:
+    """Add up to MAX_LAG events to the stored measures, and return the sequence of the last one."""
+    reader = LogReader(connection, market_id)
+    measures = await load_whole_measures(reader)
+    for event in await reader.read_batch(measures.sequence, MAX_LAG):
+        measures.apply(event)
+
+    await save_whole_measures(reader, epoch, measures)
+    return measures.sequence
+
+
+def extend_in_process(dsn: str, market_id: str, epoch: int) -> int:
+    """Extend both summaries by one batch, and return the last event that they include. Runs in a separate process."""
+    seal_in_process(dsn, market_id)
+    return run_connected(dsn, lambda connection: extend_whole_measures(connection, market_id, epoch))
+
+
+class Summaries(PeriodicTask):
+    """Extends the summaries whenever they lag by MAX_LAG events.
+
+    Args:
+        runtime: The market.
+        snapshots: Its lock keeps erasures away, so that the measures contain no erased name.
+        dsn: The URL of the database.
+        process: The one process that seals events.
+    """
+
+    def __init__(self, runtime: MarketRuntime, snapshots: SnapshotSchedule, dsn: str, process: WarmProcess) -> None:
+        self._runtime = runtime
+        self._lock = snapshots.lock
+        self._dsn = dsn
+        self._process = process
+        self._sequence = 0
+
+    def is_due(self) -> bool:
+        lag = self._runtime.durable_sequence - self._sequence
+        return self._runtime.accepting and lag >= MAX_LAG and not self._lock.locked()
+
+    async def work(self) -> None:
+        runtime = self._runtime
+        self._sequence = runtime.durable_sequence  # after a failure, wait for more events
+
+        async with self._lock:
+            try:
+                epoch = runtime.database.store.epoch
+                self._sequence = await self._process.run(extend_in_process, self._dsn, runtime.market_id, epoch)
+            except (BrokenExecutor, *DATABASE_ERRORS) as error:
+                log.warning("cannot summarise the log, and will try again: %s", redact_error(error))
