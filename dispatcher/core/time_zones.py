@@ -14,7 +14,7 @@ from typing import Any
 from zoneinfo import ZoneInfo, available_timezones
 
 from dispatcher.core.errors import InvalidField
-from dispatcher.core.times import DAY_US, HOUR_US, SECOND
+from dispatcher.core.times import DAY_US, HOUR_US, SECOND, to_unix_us
 
 # --- Names
 
@@ -135,11 +135,7 @@ def find_period_around(at_us: int, length_us: int, zone: tzinfo, first_us: int =
     elapsed_us = (clock_us - first_us) % length_us
     start = datetime(1970, 1, 1, tzinfo=zone) + timedelta(microseconds=clock_us - elapsed_us)
     end = start + timedelta(microseconds=length_us)
-    if _to_market_us(end) <= at_us:  # the clocks were set back, and show this time again
+    if to_unix_us(end) <= at_us:  # the clocks were set back, and show this time again
         end = end.replace(fold=1)
 
-    return min(_to_market_us(start), at_us), _to_market_us(end)
-
-
-def _to_market_us(local: datetime) -> int:
-    return int(local.replace(microsecond=0).timestamp()) * SECOND + local.microsecond
+    return min(to_unix_us(start), at_us), to_unix_us(end)

@@ -7,6 +7,7 @@ So a time fits into int64, and so does the sum of a time and up to ten durations
 
 from __future__ import annotations
 
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from google.protobuf.duration_pb2 import Duration
@@ -26,6 +27,9 @@ MINUTE_US = 60 * SECOND
 HOUR_US = 60 * MINUTE_US
 DAY_US = 24 * HOUR_US
 WEEK_US = 7 * DAY_US
+MICROSECOND = timedelta(microseconds=1)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_WALL_EPOCH = EPOCH.replace(tzinfo=None)
 
 # First and last time, and the longest duration, in seconds and in microseconds.
 EARLIEST_S = -62_135_596_800
@@ -93,6 +97,11 @@ def duration_us(duration: Duration) -> int:
     if -MAX_DURATION_US <= value_us <= MAX_DURATION_US:
         return value_us
     return -MAX_DURATION_US if value_us < 0 else MAX_DURATION_US
+
+
+def to_unix_us(time: datetime) -> int:
+    """Return a time in Unix microseconds. A time without a zone counts as UTC."""
+    return (time - (EPOCH if time.tzinfo else _WALL_EPOCH)) // MICROSECOND
 
 
 def clamp_times(record: Record) -> Record:

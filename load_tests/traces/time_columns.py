@@ -17,12 +17,12 @@ import numpy.typing as npt
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import SECOND, to_unix_us
 from geo.units import Bools, Ints
 from load_tests.traces.columns import MISSING_US, to_utc_us
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
-from services.spreadsheets.local_times import DATE, count_dates, parse_time, to_instants, to_iso_date, to_unix_us
+from services.spreadsheets.local_times import DATE, count_dates, parse_time, to_instants, to_iso_date
 
 NO_SUCH_DAY = "the date does not exist"
 # Stop scanning the file when day-first or month-first dates lead by this many.

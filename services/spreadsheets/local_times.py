@@ -12,11 +12,10 @@ from datetime import UTC, date, datetime, timedelta
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
+from dispatcher.core.times import EPOCH, MICROSECOND, to_unix_us
+
 # A date at the start of a text: 2022-01-31, 31/1/22, 1/31/2022 or 2022 Jan 31. Python and Arrow read this pattern.
 DATE = r"(?P<date>\d{4}-\d\d?-\d\d?|\d\d?/\d\d?/(?:\d{4}|\d\d)|\d{4} [A-Za-z]{3,9} \d\d?)"
-EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_WALL_EPOCH = EPOCH.replace(tzinfo=None)
-_MICROSECOND = timedelta(microseconds=1)
 _MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _UTC_NAMES = ("UTC", "GMT", "Z")
 # The name of a time zone after a time, such as CEST.
@@ -162,14 +161,9 @@ def _parse_loose_time(text: str) -> datetime | None:
     return datetime.fromisoformat(f"{year}-{month:0>2}-{day:0>2}T{hour:02}{rest}{offset}")
 
 
-def to_unix_us(time: datetime) -> int:
-    """Return a time in Unix microseconds. A time without a zone counts as UTC."""
-    return (time - (EPOCH if time.tzinfo else _WALL_EPOCH)) // _MICROSECOND
-
-
 def to_instants(time: datetime, zone: ZoneInfo) -> tuple[int, int]:
     """Return the first and the last instant of a local time. They differ only in the hour that occurs twice."""
     wall_us = to_unix_us(time)
-    first_us = wall_us - (zone.utcoffset(time) or timedelta()) // _MICROSECOND
-    second_us = wall_us - (zone.utcoffset(time.replace(fold=1)) or timedelta()) // _MICROSECOND
+    first_us = wall_us - (zone.utcoffset(time) or timedelta()) // MICROSECOND
+    second_us = wall_us - (zone.utcoffset(time.replace(fold=1)) or timedelta()) // MICROSECOND
     return first_us, max(first_us, second_us)

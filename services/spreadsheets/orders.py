@@ -18,14 +18,14 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import shorten_for_error
 from dispatcher.core.money import get_currency_digits
 from dispatcher.core.time_zones import to_local_day
-from dispatcher.core.times import HOUR_US, set_time
+from dispatcher.core.times import HOUR_US, set_time, to_unix_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from services.spreadsheets import cells as parsers
 from services.spreadsheets.cells import Moment, require_one_meaning, tidy
 from services.spreadsheets.columns import ARTICLE_KEYS, COLUMNS, COUNT_KEYS, WINDOWS
 from services.spreadsheets.headings import Naming, clean_heading
-from services.spreadsheets.local_times import count_dates, to_instants, to_unix_us
+from services.spreadsheets.local_times import count_dates, to_instants
 from services.spreadsheets.sheets import MAX_SHEET_COLUMNS, Cell, Sheet, build_unreadable_error, read_sheet
 
 MAX_ROWS = 500

@@ -15,7 +15,7 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copy_message, find_messages
 from dispatcher.core.time_zones import parse_time_zone
-from dispatcher.core.times import SECOND, set_time, timestamp_us
+from dispatcher.core.times import EPOCH, SECOND, set_time, timestamp_us, to_unix_us
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.stops import BookedTime, find_booked_time
 from gig.v1 import job_pb2 as job_pb
@@ -153,7 +153,7 @@ def _parse_until_us(text: str, zone: tzinfo) -> int:
         until = datetime.fromisoformat(text if "T" in text else f"{text}T235959")
     except ValueError as error:
         _refuse(f"UNTIL is invalid: {error}")
-    return _to_market_us(until.replace(tzinfo=until.tzinfo or zone))
+    return to_unix_us(until.replace(tzinfo=until.tzinfo or zone))
 
 
 def _refuse(text: str) -> NoReturn:
@@ -161,9 +161,6 @@ def _refuse(text: str) -> NoReturn:
 
 
 # --- Pickups
-
-_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
-_MICROSECOND = timedelta(microseconds=1)
 
 
 def get_booked_time(spec: job_pb.JobSpec) -> BookedTime:
@@ -204,7 +201,7 @@ class Pickups:
     def iter_since(self, from_us: int) -> Iterator[int]:
         """Yield the pickups at or after a time, in order. The work does not depend on the age of the rule."""
         # BYSECOND=0 must not remove the first pickup.
-        from_us = max(from_us, _to_market_us(self._first.replace(second=0)))
+        from_us = max(from_us, to_unix_us(self._first.replace(second=0)))
         for local_times in self._iter_periods(self.to_date(from_us) - timedelta(days=1)):
             for at_us in sorted(map(self._resolve_local_time, local_times)):
                 if self._until_us is not None and at_us > self._until_us:
@@ -301,12 +298,8 @@ class Pickups:
     def _resolve_local_time(self, local: datetime) -> int:
         """Return the market time of a local time. The first pickup can be the second of two equal local times."""
         fold = self._first.fold if local.date() == self._first.date() else 0
-        return _to_market_us(local.replace(tzinfo=self._zone, fold=fold))
+        return to_unix_us(local.replace(tzinfo=self._zone, fold=fold))
 
 
 def _to_local(time_us: int, zone: tzinfo) -> datetime:
-    return (_EPOCH + timedelta(microseconds=time_us)).astimezone(zone)
-
-
-def _to_market_us(local: datetime) -> int:
-    return (local - _EPOCH) // _MICROSECOND
+    return (EPOCH + timedelta(microseconds=time_us)).astimezone(zone)

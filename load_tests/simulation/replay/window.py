@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
+from datetime import datetime
 from typing import TypedDict
 from zoneinfo import ZoneInfo
 
 from dispatcher.core.formatting import format_moment
+from dispatcher.core.times import to_unix_us
 from dispatcher.measures import report
 from dispatcher.measures.records.window import WHOLE_LOG, Window
 from gig.v1 import policy_pb2 as policy_pb
@@ -17,8 +18,6 @@ from load_tests.traces.formats import get_zone_name
 from load_tests.traces.reading import Trace
 
 EXAMPLE = "2025-05-16T18:00..2025-05-16T20:00"
-EPOCH = datetime.fromtimestamp(0, UTC)
-MICROSECOND = timedelta(microseconds=1)
 
 
 class WindowData(TypedDict):
@@ -88,7 +87,7 @@ def _parse_time_us(text: str, zone: ZoneInfo) -> int:
         time = time.replace(tzinfo=zone)
         if time.utcoffset() != time.replace(fold=1).utcoffset():
             raise ExperimentError(f"window: clocks in {zone} skip or repeat {text}; add an offset: {time.isoformat()}")
-    return (time - EPOCH) // MICROSECOND
+    return to_unix_us(time)
 
 
 def serialise_window(window: Window, zone: ZoneInfo) -> WindowData:
