@@ -402,6 +402,16 @@ def remove_detour(job: job_pb.Job) -> None:
         remove_lines(fare_or_pay, MOVED_PICKUP)
 
 
+def compute_pay_share(job: job_pb.Job, fare_part: int) -> int:
+    """Return the courier's share of a part of the fare: their share of the whole fare, and at most all of it.
+
+    Amounts are in minor units. A negative part has a negative share.
+    """
+    fare = job.fare.total.minor_units
+    share = div_round_half_up(abs(fare_part) * min(job.pay.total.minor_units, fare), max(fare, 1))
+    return -share if fare_part < 0 else share
+
+
 def remove_lines(price: types_pb.Price, kind: types_pb.PriceLineKind.ValueType) -> None:
     """Remove the lines of a kind from a price and its total, in place."""
     for index in reversed(range(len(price.lines))):

@@ -25,8 +25,8 @@ from dispatcher.market.shared.job_checks import get_picked_up_job
 from dispatcher.market.state.changes import ASKED, MADE, WITHDRAWN
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from dispatcher.money.prices import METER, remove_lines
-from dispatcher.money.tariffs import add_line, div_round_half_up, is_flat
+from dispatcher.money.prices import METER, compute_pay_share, remove_lines
+from dispatcher.money.tariffs import add_line, is_flat
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import RepriceRideRequest
@@ -115,10 +115,7 @@ def _add_meter_lines(job: job_pb.Job, meter: int) -> None:
     currency = job.fare.total.currency_code
     estimate = job.fare.total.minor_units
     difference = meter - estimate
-    share = min(job.pay.total.minor_units, estimate)
-    pay_difference = div_round_half_up(abs(difference) * share, max(estimate, 1))
-    if difference < 0:
-        pay_difference = -pay_difference
+    pay_difference = compute_pay_share(job, difference)
 
     why = build_reason(types_pb.REASON_CODE_METER, to_money_value(meter, currency), to_money_value(estimate, currency))
     job.fare.total.minor_units += add_line(job.fare, METER, difference, why)

@@ -31,7 +31,7 @@ from dispatcher.market.payments.wages import drop_job_pay
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger
-from dispatcher.money.prices import METER, Waiting, count_follow_up
+from dispatcher.money.prices import METER, Waiting, compute_pay_share, count_follow_up
 from dispatcher.money.tariffs import BASIS_POINTS, MAX_SUM, div_round_half_up
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -288,7 +288,7 @@ def _check_final_fare(bill: _Bill, job: job_pb.Job, finding: Finding, cash_fare:
     if excess <= 0:
         return
 
-    bill.withhold(div_round_half_up(min(job.pay.total.minor_units, fare) * excess, fare), excess)
+    bill.withhold(compute_pay_share(job, excess), excess)
     bill.hold.facts += [fact for fact in finding.facts if fact not in bill.hold.facts]
     if meter_lines:
         _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_METER, 0)
