@@ -9,6 +9,8 @@ import numpy as np
 import numpy.typing as npt
 
 E7 = 10_000_000
+# The length of a degree of latitude.
+METRES_PER_DEGREE = 111_195.0
 
 Bools = npt.NDArray[np.bool_]
 Floats = npt.NDArray[np.float64]

@@ -26,7 +26,7 @@ from pyproj.exceptions import ProjError
 from shapely.geometry import shape
 from shapely.geometry.base import BaseGeometry
 
-from geo.units import Floats, Ints
+from geo.units import METRES_PER_DEGREE, Floats, Ints
 from geo.zones.documents import Violations, ZoneError, read_document
 from geo.zones.features import Feature, read_features
 from geo.zones.geojson import MAX_POINTS, MAX_ZONES
@@ -36,7 +36,6 @@ from load_tests.traces.csv_tables import read_csv_batches
 from load_tests.traces.errors import TraceError
 from services.runtime.progress import ignore_progress
 
-METRES_PER_DEGREE = 111_195.0
 UNKNOWN_ZONE = -1
 MAX_ZONE_ID = 2**31 - 1
 

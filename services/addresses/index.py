@@ -26,7 +26,7 @@ from dispatcher.core.errors import MarketUnavailable
 from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import DATABASE_ERRORS, query, transaction
 from geo.travel.models import scalar_great_circle_m
-from geo.units import Point
+from geo.units import METRES_PER_DEGREE, Point
 from services.addresses.neighbours import House
 from services.addresses.parsing import parse_city, split_country
 from services.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET, Candidate, compare_words
@@ -66,7 +66,6 @@ NEAR_M = 500.0
 ROUGH_NEAR_M = 1500.0
 # Metres that reverse geocoding adds to the distance of each kind of candidate, so that it prefers houses.
 HANDICAP_M = {STREET: 30.0, PLACE: 40.0, LOCALITY: NEAR_M}
-METRES_PER_DEGREE = 111_195.0
 # Words that can follow a house number.
 NUMBER_SUFFIXES = frozenset({"bis", "ter"})
 

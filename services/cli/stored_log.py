@@ -67,8 +67,8 @@ async def find_stored_database(settings: Settings) -> str:
 
 
 @asynccontextmanager
-async def open_stored_log(settings: Settings, size: int = 1) -> AsyncIterator[LogStore]:
-    """Open the market's log with ``size`` connections.
+async def open_stored_log(settings: Settings) -> AsyncIterator[LogStore]:
+    """Open the market's log with one connection.
 
     If no database runs, an embedded one runs for this command only.
 
@@ -77,7 +77,7 @@ async def open_stored_log(settings: Settings, size: int = 1) -> AsyncIterator[Lo
         SettingsError: The settings name several markets.
     """
     market_id = settings.only_market
-    async with open_database(await find_stored_database(settings), settings, size) as pool:
+    async with open_database(await find_stored_database(settings), settings, size=1) as pool:
         yield LogStore(pool, market_id)
 
 

@@ -165,11 +165,6 @@ def parse_heading(name: str) -> Meaning:
     return Meaning(key if key in _PARTY_KEYS else "", party, rank)
 
 
-def find_column_by_name(name: str) -> str | None:
-    """Return the key in COLUMNS for a name in a header, or None."""
-    return parse_heading(name).key or None
-
-
 def find_column_by_field(path: str) -> str:
     """Return the key of the column that fills a path such as ``spec.dropoff.address``; empty if none does."""
     if path in COLUMNS:

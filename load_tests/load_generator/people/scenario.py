@@ -240,10 +240,10 @@ class LoadScenario:
         """Synchronise the clock again after a restart of the server."""
         self.clock.resynchronise(await self.view())
 
-    async def stop_placing(self, limit_s: float = SETTLE_LIMIT_S) -> None:
+    async def stop_placing(self) -> None:
         """Place no more jobs, and wait for the responses to all calls of clients."""
         self._placing.cancel()
-        await self._clients.settle(limit_s)
+        await self._clients.settle(SETTLE_LIMIT_S)
 
     async def list_jobs(self) -> AsyncIterator[job_pb.Job]:
         """Yield the jobs that the server lists for every client with an acknowledged job."""

@@ -14,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 
 from dispatcher.core.times import SECOND
-from geo.units import Floats
+from geo.units import METRES_PER_DEGREE, Floats
 from load_tests.traces.checks import MAX_TRIP_SPEED_MPS, DuplicateIds, clean_distances, is_too_fast
 from load_tests.traces.columns import (
     ARROW_ERRORS,
@@ -35,7 +35,6 @@ from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import REQUESTS, Tally, build_table
 from load_tests.traces.source import Format, ReadOptions, TraceMetadata, TraceSource
 from load_tests.traces.time_columns import NO_SUCH_DAY, DateOrder, LocalTimes, parse_local_times
-from load_tests.traces.zones import METRES_PER_DEGREE
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 CHICAGO = "America/Chicago"

@@ -15,12 +15,12 @@ import numpy as np
 import pyarrow as pa
 
 from geo.travel.models import great_circle_m
+from geo.units import METRES_PER_DEGREE
 from load_tests.traces.columns import MAX_COURIER_SPEED_MPS, MAX_PARCELS, MAX_SERVICE_S, MIN_COURIER_SPEED_MPS
 from load_tests.traces.errors import TraceError
 from load_tests.traces.mdrp import LAST_MINUTE, Row, minute_to_us
 from load_tests.traces.schema import REQUESTS, SHIFTS, Tally, build_table, build_table_from_rows
 from load_tests.traces.source import CIRCUITY, SPEED_MPS, Format, ReadOptions, TraceMetadata, TraceSource
-from load_tests.traces.zones import METRES_PER_DEGREE
 from services.runtime.progress import ProgressCallback
 
 # The first lines of each kind of file.

@@ -14,10 +14,9 @@ import pyarrow as pa
 
 from geo.units import Floats
 from load_tests.traces.checks import Keys
-from load_tests.traces.columns import parse_dollars, to_floats
+from load_tests.traces.columns import PLACES, parse_dollars, to_floats
 
 ZONES = ("PULocationID", "DOLocationID")
-COORDINATES = ("pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,15 +94,15 @@ PICKUPS_ONLY = {"dispatching_base_num", "pickup_date", "locationid"}
 # Newest first: the layouts since July 2016, since 2015, since 2010, and of 2009. Last: the names in BigQuery.
 YELLOW_COLUMNS = (
     _build_taxi_columns("tpep_", ZONES),
-    _build_taxi_columns("tpep_", COORDINATES),
-    _build_taxi_columns("", COORDINATES),
+    _build_taxi_columns("tpep_", PLACES),
+    _build_taxi_columns("", PLACES),
     replace(
         _build_taxi_columns("trip_", ("Start_Lat", "Start_Lon", "End_Lat", "End_Lon")), fare="Fare_Amt", tip="Tip_Amt"
     ),
     _build_taxi_columns("", ("pickup_location_id", "dropoff_location_id")),
 )
 # Since July 2016, and from 2013.
-GREEN_COLUMNS = (_build_taxi_columns("lpep_", ZONES), _build_taxi_columns("lpep_", COORDINATES))
+GREEN_COLUMNS = (_build_taxi_columns("lpep_", ZONES), _build_taxi_columns("lpep_", PLACES))
 
 
 # --- Reversed fares

@@ -14,6 +14,7 @@ from typing import Any
 
 import pyarrow as pa
 
+from geo.units import METRES_PER_DEGREE
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import REQUESTS, SHIFTS, Tally, build_table, build_table_from_rows
 from load_tests.traces.source import Format, ReadOptions, TraceMetadata, TraceSource
@@ -26,7 +27,6 @@ from services.runtime.progress import ProgressCallback
 NEAR_US = 300_000_000
 # The distance on streets, divided by the straight line.
 DETOUR = 1.3
-METRES_PER_DEGREE = 111_195
 _STATES = {Outcome.COMPLETED: "completed", Outcome.OTHER: "failed"}
 
 # A time in microseconds, and where the worker was at that time.

@@ -19,7 +19,7 @@ from dispatcher.core.times import SECOND
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.types_pb2 import JOB_KIND_DELIVERY, JOB_KIND_RIDE
 from services.edge.pages.assets.translations import CATALOGUE
-from services.spreadsheets.columns import COLUMNS, find_column_by_name
+from services.spreadsheets.columns import COLUMNS, parse_heading
 from services.spreadsheets.orders import ParseContext, compute_identities, parse_items, parse_job_spec, read_orders
 from tests.services.spreadsheets.files import as_csv, as_xlsx
 
@@ -175,9 +175,7 @@ def test_a_time_slot_in_one_cell_is_a_window(headings, form) -> None:
 
 
 def test_every_name_belongs_to_one_column_and_other_columns_are_named() -> None:
-    assert all(
-        find_column_by_name(name) == key for key, one in COLUMNS.items() for name in (key, *one.names.split(", "))
-    )
+    assert all(parse_heading(name).key == key for key, one in COLUMNS.items() for name in (key, *one.names.split(", ")))
     listed = read_orders(
         as_csv([["STRASSE", "Hausnr.", "PLZ", "Ort", "Farbe", "", "Nachnahme (€)"], ["Weg", 1, 10, "X", 0, 0, 2]])
     )
@@ -189,7 +187,8 @@ def test_every_name_belongs_to_one_column_and_other_columns_are_named() -> None:
 @pytest.mark.parametrize("code", ["fr", "de"])
 def test_a_translated_template_has_the_columns_of_the_english_one(code) -> None:
     (names,) = [one for one in CATALOGUE.read(code) if str(one.id).startswith("Reference, Address")]
-    assert [*map(find_column_by_name, names.string.split(", "))] == [*map(find_column_by_name, names.id.split(", "))]
+    translated_keys = [parse_heading(name).key for name in names.string.split(", ")]
+    assert translated_keys == [parse_heading(name).key for name in names.id.split(", ")]
 
 
 @pytest.mark.parametrize(
