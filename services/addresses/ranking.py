@@ -198,7 +198,7 @@ class Match:
     def metres_to(self, other: Match) -> float:
         return scalar_great_circle_m(*self.candidate.point, *other.candidate.point)
 
-    def is_in_city_of(self, other: Match) -> bool:
+    def is_in_same_city(self, other: Match) -> bool:
         return parse_city(self.candidate.area) == parse_city(other.candidate.area)
 
 
@@ -243,7 +243,7 @@ def _compare_with_houses(street: Match, houses: Sequence[Match]) -> Match | None
         if to_terms(f"{house.candidate.names[0]} {house.candidate.house_number}") != terms:
             continue
 
-        signs = [street.metres_to(house) <= SAME_STREET_M, street.is_in_city_of(house)]
+        signs = [street.metres_to(house) <= SAME_STREET_M, street.is_in_same_city(house)]
         is_same_street = all(signs) if street.location == Location.BY_NEIGHBOURS else any(signs)
         fits_as_well = house.fits and house.note == street.note
         if house.candidate.context == street.candidate.context or (is_same_street and fits_as_well):
@@ -273,7 +273,7 @@ def _is_rival(other: Match, best: Match) -> bool:
     if other.location == best.location:
         return best.metres_to(other) > SAME_PLACE_M
 
-    is_other_street = not other.is_in_city_of(best) or (
+    is_other_street = not other.is_in_same_city(best) or (
         other.location == Location.BY_NEIGHBOURS and best.metres_to(other) > SAME_STREET_M
     )
     return is_other_street and (best.candidate.lacks_house or other.focus_m < best.focus_m)

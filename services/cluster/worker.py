@@ -78,7 +78,7 @@ class Worker:
             return False
 
         settled = all(replica.settled.is_set() for replica in self._replicas.values())
-        return settled and self._bus.connected and not self._bus.heartbeat.presence.draining
+        return settled and self._bus.is_connected and not self._bus.heartbeat.presence.draining
 
     async def start(self) -> None:
         """Stand by for all markets, and serve those that no other worker serves."""
@@ -186,7 +186,7 @@ class Worker:
         """Take over the markets of workers that hang. They keep their locks, because their connections stay open."""
         while True:
             await asyncio.sleep(CHECK_EVERY_S)
-            if self._bus.connected:
+            if self._bus.is_connected:
                 self._listened_s += CHECK_EVERY_S
 
             for presence in self._others.remove_silent():

@@ -247,7 +247,7 @@ def answer_change(state: MarketState, request: AnswerChangeRequest, context: Con
         is_agreed = _compute_fee_amount(state, edit, context.now_us) <= job.change.cancellation_fee_minor_units
         fee = _build_late_fee(state, edit, context.now_us) if is_agreed else None
         edit.job.change.CopyFrom(draft_outcome(job, MADE, "", context))
-        draft_edit(state, edit, plan, position, BY_CLIENT, context, fee)
+        draft_edit(state, edit, plan, position, reason=BY_CLIENT, drafts=context, fee=fee)
     return job.job_id
 
 

@@ -104,7 +104,7 @@ def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) 
 
     counted_us = state.clocks[request.courier_id].counted_until_us
     at_us = taps.count_tap(tap, get_last_work_s(courier) * SECOND if courier.hourly_wage else counted_us, now_us)
-    close_shift(state, courier, offline.reason, at_us, context, offline.goods_keeper, tap_us(tap, now_us))
+    close_shift(state, courier, offline.reason, at_us, context, keeper=offline.goods_keeper, tap_us=tap_us(tap, now_us))
     context.set_occurred(tap)
     return request.courier_id
 

@@ -93,7 +93,7 @@ def close_shift(
     """End the shift at ``at_us`` if it can end, or else with the last drop-off. ``tap_us``: as for ``end_shift``."""
     if can_end_now(state, courier, keeper):
         draft_keeping(courier.courier_id, get_picked_up_job_ids(state, courier), keeper, drafts)
-        end_shift(state, courier.courier_id, reason, None, at_us, drafts, tap_us)
+        end_shift(state, courier.courier_id, reason, last_pay=None, now_us=at_us, drafts=drafts, tap_us=tap_us)
     elif not courier.closing:
         drafts.add(courier_closing=events_pb.CourierClosing(courier_id=courier.courier_id, reason=reason))
 

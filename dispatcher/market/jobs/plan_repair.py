@@ -66,15 +66,9 @@ def keep_plan_valid(
     if is_next and not has_failed and not courier.offer_id:
         return
 
-    job = copy_message(old_job)
+    job = _copy_after_stop(old_job, stop_id, now_us, failed=failed)
     planned_stops = list(map(to_stop_key, courier.plan))
     position_delta = state.position_delta(courier.courier_id, position)
-    if stop_id == job.stops[LAST].stop_id:
-        reach_last_stop(job, timestamp(now_us))
-    else:
-        if job.state != lifecycle.PICKED_UP:  # an operator's record of a later stop includes the pickup
-            end_stop(job, job.stops[FIRST], timestamp(now_us))
-        end_stop(job, get_stop(job, stop_id), timestamp(now_us), failed=failed)
 
     def get_open_stops(job_ids: Collection[str]) -> list[StopKey]:
         job_stops = (stop for stop in planned_stops if stop.job_id in job_ids)
@@ -119,11 +113,25 @@ def keep_plan_valid(
 
     for job_id in courier.job_ids:
         if job_id not in remaining_ids:
-            released = build_release_event(
-                state.jobs[job_id], format_reason(NO_CAPACITY), job_pb.FAULT_NOBODY, NO_CAPACITY
-            )
-            event = drafts.add(job_released=released)
-            event.job_released.no_room = True
+            _release_for_capacity(state.jobs[job_id], drafts)
+
+
+def _copy_after_stop(old_job: job_pb.Job, stop_id: int, now_us: int, *, failed: bool) -> job_pb.Job:
+    """Return a copy of a job as it is after the report of a stop."""
+    job = copy_message(old_job)
+    if stop_id == job.stops[LAST].stop_id:
+        reach_last_stop(job, timestamp(now_us))
+    else:
+        if job.state != lifecycle.PICKED_UP:  # an operator's record of a later stop includes the pickup
+            end_stop(job, job.stops[FIRST], timestamp(now_us))
+        end_stop(job, get_stop(job, stop_id), timestamp(now_us), failed=failed)
+    return job
+
+
+def _release_for_capacity(job: job_pb.Job, drafts: Drafts) -> None:
+    released = build_release_event(job, format_reason(NO_CAPACITY), job_pb.FAULT_NOBODY, NO_CAPACITY)
+    event = drafts.add(job_released=released)
+    event.job_released.no_room = True
 
 
 def _loads_too_much(before: PlanProblem, after: PlanProblem) -> bool:

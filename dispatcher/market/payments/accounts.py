@@ -183,18 +183,7 @@ def _record_entry(
     if entry.net:
         counter_posting = types_pb.Posting(account=accounts.NETS_AGAINST.get(entry.account), holder_id=entry.person_id)
         max_amount = min(max_amount, sign * balances[counter_posting.account])
-
-    if max_amount <= 0:
-        if not balances[entry.account]:
-            field = "account"
-        elif entry.net:
-            field = "net"
-        else:
-            field = "direction"
-        raise InvalidField(field, f"fits no open amount. {_format_open_accounts(balances, currency)}", "NOTHING_OPEN")
-    if entry.minor_units > max_amount:
-        text = f"must be at most {money.format_money(max_amount, currency)}: no more is open"
-        raise InvalidField(amount_field, text, "SETTLEMENT_TOO_HIGH")
+    _check_amount(entry, max_amount, balances, amount_field, currency)
 
     posting = types_pb.Posting(
         account=entry.account,
@@ -223,6 +212,27 @@ def _record_entry(
 def _get_direction(balance: int) -> types_pb.PaymentDirection.ValueType:
     """Return who has to pay a balance."""
     return accounts.PLATFORM_PAYS if balance > 0 else accounts.PERSON_PAYS
+
+
+def _check_amount(
+    entry: SettleAccountRequest,
+    max_amount: int,
+    balances: Counter[types_pb.Account.ValueType],
+    amount_field: str,
+    currency: str,
+) -> None:
+    """Raise InvalidField if nothing is open for an entry, or if it exceeds ``max_amount``, in minor units."""
+    if max_amount <= 0:
+        if not balances[entry.account]:
+            field = "account"
+        elif entry.net:
+            field = "net"
+        else:
+            field = "direction"
+        raise InvalidField(field, f"fits no open amount. {_format_open_accounts(balances, currency)}", "NOTHING_OPEN")
+    if entry.minor_units > max_amount:
+        text = f"must be at most {money.format_money(max_amount, currency)}: no more is open"
+        raise InvalidField(amount_field, text, "SETTLEMENT_TOO_HIGH")
 
 
 def _format_open_accounts(balances: Counter[types_pb.Account.ValueType], currency: str) -> str:

@@ -137,6 +137,20 @@ def _get_program_version() -> str:
     return f"gig-dispatch {version('gig-dispatch')}"
 
 
+def _collect_counted_trips(
+    records: WorkRecords, checks: list[PayCheck], options: ReportOptions
+) -> dict[int, list[CountedTrip]]:
+    """Return the trips that count for the pay periods of each own policy, by the number of its check."""
+    counted_trips = {}
+    for check in checks:
+        has_pay_periods = any(line.floor is Floor.PAY_PERIOD for line in check.lines)
+        if options.pay_lines and check.role is Role.OWN and has_pay_periods:
+            policy = (options.policies + options.laws)[check.number - 1]
+            counted_trips[check.number] = _list_counted_trips(records, policy, options.place)
+
+    return counted_trips
+
+
 def _list_counted_trips(records: WorkRecords, policy: policy_pb.Policy, place: str) -> list[CountedTrip]:
     schedule = Schedule(policy, records, place)
     return [
@@ -184,13 +198,6 @@ def compute_report(records: WorkRecords, options: ReportOptions) -> Report:
             laws=options.laws,
         )
 
-    counted_trips = {}
-    for check in checks:
-        has_pay_periods = any(line.floor is Floor.PAY_PERIOD for line in check.lines)
-        if options.pay_lines and check.role is Role.OWN and has_pay_periods:
-            policy = (options.policies + options.laws)[check.number - 1]
-            counted_trips[check.number] = _list_counted_trips(records, policy, options.place)
-
     return Report(
         worker=make_pseudonym(1),
         archive=1,
@@ -211,7 +218,7 @@ def compute_report(records: WorkRecords, options: ReportOptions) -> Report:
         rhythm=compute_rhythm(evidence),
         measures=measures,
         pay_check=tuple(check if options.pay_lines else replace(check, lines=()) for check in checks),
-        counted_trips=counted_trips,
+        counted_trips=_collect_counted_trips(records, checks, options),
         weeks=compute_slices(evidence, find_monday, cost),
         by_hour=compute_slices(evidence, lambda hour: hour.hour, cost),
         by_weekday=compute_slices(evidence, lambda hour: hour.day.weekday(), cost),

@@ -86,7 +86,7 @@ class NatsBus:
         return self._edge.processes.list_known()
 
     @property
-    def connected(self) -> bool:
+    def is_connected(self) -> bool:
         """Return whether this process has a connection to a NATS server, as far as it knows."""
         return self.connection.is_connected
 
@@ -143,11 +143,11 @@ class NatsBus:
     async def _probe(self, limit_s: float) -> bool:
         """Return whether a server responds within ``limit_s`` wall seconds. A failure takes the full time."""
         deadline_s = monotonic() + limit_s
-        if self.connected:  # otherwise flush would return at once
+        if self.is_connected:  # otherwise flush would return at once
             with suppress(nats.errors.Error, OSError, TimeoutError):
                 async with asyncio.timeout(limit_s):
                     await self.connection.flush()
-                return self.connected
+                return self.is_connected
 
         await asyncio.sleep(max(deadline_s - monotonic(), 0.0))
         return False

@@ -86,7 +86,7 @@ class ErasureGuard:
             memory.writer.give_up(MarketUnavailable("ERASURE_FAILED", text))
             raise
         finally:
-            if memory.writer.failed and memory.generation == self._memory().generation:
+            if memory.writer.has_failed and memory.generation == self._memory().generation:
                 self._readiness.close()
             self._readiness.resume()
 

@@ -96,7 +96,7 @@ class LogWriter:
         self._failure: MarketUnavailable | None = None
 
     @property
-    def failed(self) -> bool:
+    def has_failed(self) -> bool:
         """Return whether this writer has ended. The market then loads its log again and gets a new writer."""
         return self._failure is not None
 

@@ -98,10 +98,10 @@ class Delivery(ABC):
         response = await sender.send(self._row["url"], self._row["secret"], message_id, body)
 
         retries = self._options.retries
-        attempts.failed = 0 if response.accepted else attempts.failed + 1
+        attempts.failed = 0 if response.is_accepted else attempts.failed + 1
         paused = response.status == GONE or (attempts.may_pause and attempts.failed >= retries.attempts)
         if response.failure or self.failure:
-            failed_id = "" if response.accepted else message_id
+            failed_id = "" if response.is_accepted else message_id
             await self._pool.execute(query("note_webhook_result"), self._id, response.failure, failed_id, paused)
         if attempts.failed == 1 and not self.failure:
             log.warning("A webhook of market %s fails (%s): see `gig webhooks list`", self._runtime.market_id, response)
@@ -111,7 +111,7 @@ class Delivery(ABC):
         if self.failure and not paused:
             attempts.due_s = time.monotonic() + retries.wait_s(attempts.failed, response.retry_after_s)
             await asyncio.sleep(min(response.retry_after_s, retries.max_wait_s))  # it applies to all messages
-        return response.accepted
+        return response.is_accepted
 
 
 class EventDelivery(Delivery):

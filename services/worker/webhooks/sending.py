@@ -47,7 +47,7 @@ class EndpointResponse:
     connected: bool = True
 
     @property
-    def accepted(self) -> bool:
+    def is_accepted(self) -> bool:
         return 200 <= self.status < 300
 
     @property
@@ -55,7 +55,7 @@ class EndpointResponse:
         """Return what the owner of the webhook learns. It does not show which private hosts exist."""
         if not self.connected:
             return "cannot connect: the host is down, unknown or in a private network, or its certificate is invalid"
-        return "" if self.accepted else str(self)
+        return "" if self.is_accepted else str(self)
 
     def __str__(self) -> str:
         return self.reason or f"HTTP {self.status}"
