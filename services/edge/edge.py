@@ -227,7 +227,8 @@ class Edge:
         return port
 
     async def drain(self) -> None:
-        """Tell load balancers to send no more calls."""
+        """Tell load balancers to send no more calls, and the pages of a demonstration that it has ended."""
+        self._http.drain()
         await self._rpc.drain()
 
     async def stop(self) -> None:

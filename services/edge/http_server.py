@@ -143,6 +143,7 @@ class HttpServer:
         self._router = router
         self._base_maps = options.base_maps
         self._shutdown = Shutdown()
+        self._draining = asyncio.Event()
 
         backend = Backend(
             worker=add_tracing(router, "edge"),
@@ -179,7 +180,7 @@ class HttpServer:
                 web.post("/session/token", sign_in.issue_token),
                 web.post("/session/codes", sign_in.issue_code),
                 *methods.routes(backend, certificate_required=options.certificate_required),
-                *assets.routes(is_simulated=options.is_simulated),
+                *assets.routes(demo_end=self._draining if options.is_simulated else None),
             ]
         )
         if (redirects := options.redirects) is not None:
@@ -225,7 +226,12 @@ class HttpServer:
             raise PortTaken(f"cannot listen on {address} for HTTP: choose another with --http-address") from error
         self.port = self._listener.sockets[0].getsockname()[1]
 
+    def drain(self) -> None:
+        """Tell the pages of a demonstration that it has ended, before their streams do."""
+        self._draining.set()
+
     async def stop(self) -> None:
+        self.drain()
         if self._listener is not None:
             self._listener.close()
         self._shutdown.begin()

@@ -73,6 +73,13 @@ def test_every_command_and_every_piece_of_python_on_the_page_runs(
     assert written <= set((ROOT / ".gitignore").read_text("utf-8").splitlines())
 
 
+def test_the_readme_compares_an_own_matcher_as_written(tmp_path: Path) -> None:
+    (script,) = [text for _, text in blocks(ROOT / "README.md") if "+matcher=" in text]
+    (tmp_path / ".venv").symlink_to(sys.prefix)
+    run(f"cd {shlex.quote(str(tmp_path))}\n{script}")
+    assert "plain+nearest" in (tmp_path / "compared/report.html").read_text("utf-8")
+
+
 def test_every_example_in_the_docstrings_of_gig_research_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     run("gig trace generate day --requests 5 --couriers 3 --since-hour 17 --until-hour 18")

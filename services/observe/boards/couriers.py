@@ -235,7 +235,7 @@ SURGE = Row(
 )
 
 RATINGS = Row(
-    "What do ratings do to couriers?",
+    "Whose standing is at risk from ratings?",
     (
         number(
             "Five stars",

@@ -2,7 +2,7 @@
 // operators without Prometheus, get the present values of the measures in the same places.
 import { createPanel } from "/assets/boards/panels.js";
 import { openMeasures } from "/assets/boards/values.js";
-import { MARKET, marketInAddress, readResponse } from "/assets/shared/calls.js";
+import { hasDemoEnded, MARKET, marketInAddress, readResponse, unreachableError } from "/assets/shared/calls.js";
 import { removeCharts } from "/assets/shared/charts.js";
 import { button, choice, el, onThemeChange } from "/assets/shared/elements.js";
 import { span, timeRange } from "/assets/shared/formats.js";
@@ -36,7 +36,7 @@ async function fetchCurves(board, period, signal) {
     const curves = await readResponse(await fetch(`/live/curves?${query}`, { signal }));
     return curves.reason ? { problem: REASONS[curves.reason] } : curves;
   } catch (error) {
-    return { problem: error.status ? error.message : gettext("The server cannot be reached. Check your connection.") };
+    return { problem: error.status ? error.message : unreachableError().message };
   }
 }
 
@@ -128,7 +128,7 @@ class Boards {
     const { signal } = this.request;
     const began = performance.now();
     const curves = await fetchCurves(this.board.uid, this.period.value, signal);
-    if (signal.aborted) return;
+    if (signal.aborted || (hasDemoEnded() && this.curves?.panels)) return; // keep the last curves
 
     this.timer = setTimeout(() => this.refresh(), Math.max(MIN_REFRESH_MS, PAUSE_FACTOR * (performance.now() - began)));
     this.curves = curves;

@@ -3,6 +3,7 @@ import { act, confirmAction } from "/assets/courier/offers.js";
 import { link, sync } from "/assets/courier/shift.js";
 import { askForProof, callLink, described, finish, GOODS_LEFT, jobName, reportStep } from "/assets/courier/stops.js";
 import { placeField } from "/assets/orders/fields.js";
+import { unreachableError } from "/assets/shared/calls.js";
 import { attempting, badge, button, el, errorLine, field } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 import {
@@ -26,7 +27,7 @@ import {
  */
 async function reroute({ jobId, stopId }, step, place) {
   await sync();
-  if (link.isAway) throw new Error(gettext("The server cannot be reached. Check your connection."));
+  if (link.isAway) throw unreachableError();
   await act("ReportProgress", { progress: { jobId, stop: stopId, step: `PROGRESS_STEP_${step}`, place } });
 }
 

@@ -28,6 +28,17 @@ export const actAs = (name) => {
   role = name;
 };
 
+/** Whether the server has stopped because its demonstration is over. */
+export const hasDemoEnded = () => "ended" in document.body.dataset;
+
+/** Return the error of a call that got no response. */
+export const unreachableError = () =>
+  new Error(
+    hasDemoEnded()
+      ? gettext("The demonstration has ended.")
+      : gettext("The server cannot be reached. Check your connection."),
+  );
+
 function post(method, type, body, signal) {
   const send = () =>
     fetch(inMarket(`/api/${method}`), {
@@ -37,7 +48,7 @@ function post(method, type, body, signal) {
       signal,
     });
   return send().catch((problem) => {
-    throw signal?.aborted ? problem : new Error(gettext("The server cannot be reached. Check your connection."));
+    throw signal?.aborted ? problem : unreachableError();
   });
 }
 
@@ -201,6 +212,7 @@ export function feed(method, request, handle, lost = () => {}) {
     timer = setTimeout(work, delayMs);
   };
   const retry = () => {
+    if (hasDemoEnded()) return;
     showConnection("away", gettext("reconnecting…"));
     lost();
     call.abort();
@@ -213,6 +225,7 @@ export function feed(method, request, handle, lost = () => {}) {
     queueMicrotask(() => handle(response)); // an error while drawing must not look like a lost server
   };
   const open = async () => {
+    if (hasDemoEnded()) return;
     call?.abort();
     call = new AbortController();
     const { signal } = call;

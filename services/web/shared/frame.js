@@ -1,7 +1,7 @@
 // What surrounds each page: the end of its bar with the menu, the viewer's sign-in, and the choice of a market.
 
 import { actAs, MARKET, marketInAddress, RETRY_MS, readResponse } from "/assets/shared/calls.js";
-import { $, button, choice, el, field, icon, iconButton, saveFile } from "/assets/shared/elements.js";
+import { $, button, choice, el, field, icon, iconButton, openDialog, saveFile } from "/assets/shared/elements.js";
 import { chooseLanguage, gettext, LANGUAGES, language, translatedName } from "/assets/shared/language.js";
 import { markets, nameOf } from "/assets/shared/names.js";
 import { askToSignIn, RECEIPTS, signOut, startSession } from "/assets/shared/session.js";
@@ -48,6 +48,21 @@ function chooseTheme(theme) {
   }
 }
 
+/** Say so when the server announces the end of its demonstration. A lost connection announces nothing. */
+function awaitEndOfDemo() {
+  const socket = new WebSocket(`${location.origin.replace("http", "ws")}/demo/end`);
+  socket.onclose = () => setTimeout(awaitEndOfDemo, RETRY_MS);
+  socket.onmessage = () => {
+    socket.onclose = null;
+    document.body.dataset.ended = "";
+    $("simulated").textContent = gettext("Demonstration ended");
+    const text = gettext(
+      "This page keeps what it showed last. To play the evening again, run “make run” and open its new links.",
+    );
+    openDialog(gettext("Demonstration ended"), el("p", {}, text), "narrow");
+  };
+}
+
 /** Add the state of the connection and the menu to the page's `header.bar`. A page without sign-in calls only this. */
 export function addMenu() {
   const themes = [
@@ -71,8 +86,10 @@ export function addMenu() {
         ),
       ),
     );
-  if ("simulated" in document.body.dataset)
-    $("connection").before(el("span", { class: "badge" }, gettext("Simulated")));
+  if ("simulated" in document.body.dataset) {
+    $("connection").before(el("span", { id: "simulated", class: "badge" }, gettext("Simulated")));
+    awaitEndOfDemo();
+  }
 }
 
 /** Show a sentence and what the viewer can do, in place of the page's content. */

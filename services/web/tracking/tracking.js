@@ -1,5 +1,5 @@
 // The page of a tracking link: where one job is, when it arrives, and a rating afterwards. It needs no sign-in.
-import { readResponse, showConnection } from "/assets/shared/calls.js";
+import { readResponse, showConnection, unreachableError } from "/assets/shared/calls.js";
 import { $, el, icon, phoneLink, showItems } from "/assets/shared/elements.js";
 import { capital, epoch, minutes, placeName, shortTime, useTimeZone, vehicleName } from "/assets/shared/formats.js";
 import { addMenu } from "/assets/shared/frame.js";
@@ -64,7 +64,7 @@ async function track(rating = {}) {
     body,
     signal: AbortSignal.timeout(PATIENCE_MS),
   }).catch(() => {
-    throw new Error(gettext("The server cannot be reached. Check your connection."));
+    throw unreachableError();
   });
   return readResponse(response);
 }

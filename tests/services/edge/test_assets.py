@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 
 import pytest
@@ -25,7 +26,7 @@ async def test_without_plotly_the_pages_load_an_empty_script_and_no_browser_repo
 @pytest.mark.parametrize("is_simulated", [False, True])
 async def test_all_pages_of_a_simulation_and_no_others_are_marked(is_simulated: bool) -> None:
     application = web.Application()
-    application.add_routes(assets.routes(is_simulated=is_simulated))
+    application.add_routes(assets.routes(demo_end=asyncio.Event() if is_simulated else None))
     async with TestClient(TestServer(application)) as client:
         for path in assets.PAGES:
             async with client.get(f"/{path}") as page:

@@ -42,7 +42,7 @@ class DemoServer:
 
 
 @contextlib.asynccontextmanager
-async def serving(city: GeneratedCity) -> AsyncIterator[DemoServer]:
+async def serving(city: GeneratedCity, *flags: str) -> AsyncIterator[DemoServer]:
     """Start a server for a city without clients and couriers. A restart keeps its HTTP port."""
     folder = make_data_directory()
     port = free_port()
@@ -60,6 +60,7 @@ async def serving(city: GeneratedCity) -> AsyncIterator[DemoServer]:
         f"127.0.0.1:{port}",
         "--map-tiles",
         str(folder / "city.pmtiles"),
+        *flags,
         data_dir=folder,
         output=folder / "server.log",
     )

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import re
+import struct
+from pathlib import Path
 
 import numpy as np
 import pytest
 from playwright.async_api import Browser, Page, expect
 
+from dispatcher.core.times import SECOND
 from dispatcher.measures import CATALOGUE
 from load_tests.cities.city import GeneratedCity
 from tests.support.browser import check_accessible
@@ -157,6 +160,26 @@ async def test_the_page_of_an_empty_market_says_so_and_continues_after_a_restart
         await moved_on(page, before)
         await expect(page.locator("#state")).to_have_text("no problems")
         await expect(page.locator("#groups")).to_have_css("filter", "none")
+
+
+async def test_a_page_tells_the_end_of_a_demonstration_from_a_lost_server(seen: Seen, tmp_path: Path) -> None:
+    clock = tmp_path / "clock"
+    clock.write_bytes(struct.pack("q", 1_800_000_000 * SECOND))
+    async with serving(GeneratedCity(np.random.default_rng(3)), "--clock-file", str(clock)) as demo:
+        page = seen.page
+        await page.goto(f"{demo.url}/?tab=measures{demo.signed_in('operator', 'ann')}")
+        await expect(page.locator("#connection")).to_have_text("live")
+        await demo.process.stop()
+        await expect(page.get_by_role("dialog", name="Demonstration ended")).to_contain_text("make run")
+        await expect(page.locator("#connection")).to_be_hidden()
+        await expect(page.locator("#state.bad")).to_have_count(0)
+
+        await demo.process.start()
+        await page.reload()
+        await expect(page.locator("#connection")).to_have_text("live")
+        await demo.process.crash()
+        await expect(page.get_by_text("reconnecting…")).to_be_visible()
+        await expect(page.locator("#simulated")).to_have_text("Simulated")
 
 
 async def test_the_page_turns_red_if_the_server_hangs_without_an_error(demo: DemoServer, browser: Browser) -> None:

@@ -6,7 +6,7 @@ import asyncio
 import gzip
 import re
 from collections.abc import Iterator
-from functools import cache
+from functools import cache, partial
 from importlib import resources
 from importlib.util import find_spec
 from pathlib import Path
@@ -14,6 +14,7 @@ from pathlib import Path
 from aiohttp import web
 from yarl import URL
 
+from services.edge.http.connections import get_connection
 from services.edge.http.requests import MARKET_PARAMETER, Handler, get_requested_market
 from services.edge.pages.assets import translations
 
@@ -26,13 +27,19 @@ POLICY = (
 HEADERS = {"Content-Security-Policy": POLICY, "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin"}
 # Maps the path of each page, without the first slash, to its folder in services/web.
 PAGES = {"": "desk", "me": "me", "orders": "orders", "track": "tracking", "courier": "courier", "measures": "measures"}
+DEMO_END = "demo/end"
 _SCRIPT = re.compile(r'<script type="module" src="/assets/([^"]+)">')
 _IMPORT = re.compile(r'^import [^"]*"/assets/([^"]+)";', re.MULTILINE)
 
 
-def routes(*, is_simulated: bool = False) -> list[web.AbstractRouteDef]:
-    """Return the routes of all files. ``is_simulated``: whether each page says that it shows a simulation."""
+def routes(*, demo_end: asyncio.Event | None = None) -> list[web.AbstractRouteDef]:
+    """Return the routes of all files.
+
+    With ``demo_end``, each page says that it shows a simulation, and that it has ended once the event is set.
+    """
+    is_simulated = demo_end is not None
     return [
+        *([web.get(f"/{DEMO_END}", partial(_announce_end, demo_end))] if demo_end else []),
         *(web.get(f"/{path}", _make_page_handler(folder, is_simulated)) for path, folder in PAGES.items()),
         *(web.get(f"/assets/{name}", _make_package_handler(name)) for name in PACKAGED),
         *translations.routes(),
@@ -62,6 +69,20 @@ def _make_page_handler(folder: str, is_simulated: bool) -> Handler:
         return web.Response(text=text, content_type="text/html", headers={"Cache-Control": "no-cache"})
 
     return page
+
+
+async def _announce_end(demo_end: asyncio.Event, request: web.Request) -> web.WebSocketResponse:
+    """Send one message when the demonstration ends, so that a page can tell that from a lost connection.
+
+    This is a WebSocket, because the streams of a few tabs already fill a browser's six HTTP connections.
+    """
+    socket = web.WebSocketResponse()
+    await socket.prepare(request)
+    get_connection(request).begin_stream()
+
+    await demo_end.wait()
+    await socket.send_str("ended")
+    return socket
 
 
 def add_preloads(page: str, files: Path) -> str:
@@ -162,5 +183,13 @@ async def _service_worker(_request: web.Request) -> web.FileResponse:
 
 # The paths of all routes of this module, without the first slash.
 PATHS = frozenset(
-    {*PAGES, "assets", *(f"assets/{name}" for name in PACKAGED), *translations.PATHS, MANIFEST, SERVICE_WORKER}
+    {
+        *PAGES,
+        "assets",
+        *(f"assets/{name}" for name in PACKAGED),
+        *translations.PATHS,
+        MANIFEST,
+        SERVICE_WORKER,
+        DEMO_END,
+    }
 )
