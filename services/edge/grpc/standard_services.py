@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
-from contextlib import aclosing, asynccontextmanager
+from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Any, TypeVar
 from urllib.parse import unquote
 
@@ -128,6 +128,12 @@ class BoundedReflection(reflection.aio.ReflectionServicer):  # type: ignore[misc
         server.add_generic_rpc_handlers(
             tuple(grpc.method_handlers_generic_handler(name, handlers) for name in SERVICE_NAMES)
         )
+
+    def _file_containing_symbol(self, request: Any, name: str) -> Any:
+        """Also find the file of a method, which protobuf's search for symbols leaves out."""
+        with suppress(KeyError):
+            name = descriptor_pool.Default().FindMethodByName(name).containing_service.full_name
+        return super()._file_containing_symbol(request, name)
 
     async def _read_requests(self, messages: AsyncIterator[bytes], context: Context) -> AsyncGenerator[Any]:
         """Yield the requests of a stream. Raises Exhausted or InvalidRequest."""

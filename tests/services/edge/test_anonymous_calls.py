@@ -8,10 +8,12 @@ from pathlib import Path
 
 import grpc
 import pytest
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 from prometheus_client import CollectorRegistry
 
+from gig.v1 import job_service_pb2 as job_service_pb
 from services.edge.grpc.server import OPTIONS
 from services.edge.grpc.standard_services import (
     MAX_MESSAGE,
@@ -45,6 +47,18 @@ async def channels(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIter
     async with grpc.aio.insecure_channel(f"127.0.0.1:{port}") as one, grpc.aio.insecure_channel(other) as another:
         yield [one, another]
     await server.stop(None)
+
+
+async def test_reflection_finds_the_file_of_a_method_as_grpcurl_asks_for_it(channels) -> None:
+    symbols = ("gig.v1.JobService.PlaceJob", "gig.v1.JobService.FlyJob")
+    requests = (reflection_pb2.ServerReflectionRequest(file_containing_symbol=symbol) for symbol in symbols)
+    stub = reflection_pb2_grpc.ServerReflectionStub(channels[0])
+
+    known, unknown = [response async for response in stub.ServerReflectionInfo(requests)]
+
+    file = FileDescriptorProto.FromString(known.file_descriptor_response.file_descriptor_proto[0])
+    assert file.name == job_service_pb.DESCRIPTOR.name
+    assert unknown.error_response.error_code == grpc.StatusCode.NOT_FOUND.value[0]
 
 
 async def test_streams_of_health_and_reflection_share_the_limits_of_an_address_and_in_total(channels) -> None:
