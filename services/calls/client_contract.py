@@ -1,7 +1,11 @@
-"""The contract for clients: `.proto` files with comments in place of the validation rules, and a descriptor set."""
+"""The contract for clients: `.proto` files and their descriptor set.
+
+The files have comments in place of the validation rules, and options for Go and Java.
+"""
 
 from __future__ import annotations
 
+import json
 import textwrap
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from importlib import resources
@@ -16,6 +20,7 @@ from google.protobuf.descriptor_pb2 import (
     FieldDescriptorProto,
     FileDescriptorProto,
     FileDescriptorSet,
+    FileOptions,
     OneofDescriptorProto,
     SourceCodeInfo,
 )
@@ -155,6 +160,8 @@ def build_contract_files() -> Mapping[str, bytes]:
     for file in files:
         _remove_rules(file)
         file.ClearField("source_code_info")
+        if file.package == PACKAGE:
+            file.options.MergeFrom(FileOptions(**_build_language_options(file)))
     return contents | {DESCRIPTOR_SET: FileDescriptorSet(file=files).SerializeToString()}
 
 
@@ -176,9 +183,29 @@ def _read_source(file: FileDescriptorProto) -> bytes:
     source = resources.files(file.package).joinpath(file.name.rpartition("/")[2]).read_bytes()
     if file.package != PACKAGE:
         return source
-    return replace_rules_with_comments(
-        source, file.source_code_info, descriptor_pool.Default().FindFileByName(file.name)
+
+    descriptor = descriptor_pool.Default().FindFileByName(file.name)
+    source = replace_rules_with_comments(source, file.source_code_info, descriptor)
+
+    package = f"\npackage {PACKAGE};\n"
+    options = "".join(
+        f"option {name} = {json.dumps(value)};\n" for name, value in _build_language_options(file).items()
     )
+    return source.replace(package.encode(), f"{package}\n{options}".encode())
+
+
+def _build_language_options(file: FileDescriptorProto) -> dict[str, Any]:
+    """Return the options that the generators of Go and Java need.
+
+    All files are one Go package, which imports nothing by its own path. It therefore works in any module.
+    """
+    words = file.name.rpartition("/")[2].removesuffix(".proto").split("_")
+    return {
+        "go_package": "gig/v1;gigv1",
+        "java_multiple_files": True,
+        "java_outer_classname": "".join(map(str.capitalize, words)) + "Proto",
+        "java_package": PACKAGE,
+    }
 
 
 def _remove_rules(file: FileDescriptorProto) -> None:

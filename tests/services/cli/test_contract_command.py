@@ -104,6 +104,15 @@ def test_comments_say_what_fields_accept(out: Path) -> None:
     assert "message PrivacyPolicy {\n  // expire_after must not be shorter than coarsen_after.\n\n" in policy
 
 
+def test_every_file_has_the_options_for_go_and_java(compiled: FileDescriptorSet) -> None:
+    options = {file.name: file.options for file in compiled.file if file.package == "gig.v1"}
+
+    assert {(file.go_package, file.java_package, file.java_multiple_files) for file in options.values()} == {
+        ("gig/v1;gigv1", "gig.v1", True)
+    }
+    assert options["gig/v1/job_service.proto"].java_outer_classname == "JobServiceProto"
+
+
 def test_messages_between_the_servers_own_processes_are_left_out(out: Path) -> None:
     assert not {"bus.proto", "snapshot.proto"} & {path.name for path in out.rglob("*.proto")}
 
