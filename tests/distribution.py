@@ -18,7 +18,7 @@ UNITS = {
     # Modules of tests/system/server that are not named below share one server.
     "tests/system/server/": 130,
     "tests/system/cluster/test_ray.py": 90,
-    "tests/system/clients/": 50,
+    "tests/system/clients/": 80,
     "tests/system/provider/": 40,
     "tests/system/server/test_life.py": 40,
     "tests/system/test_fuzz.py": 40,

@@ -12,8 +12,8 @@ from gig.v1.types_pb2 import Place
 
 # The metadata that holds a google.rpc.Status.
 _DETAILS_KEY = "grpc-status-details-bin"
-# The details that grpc.aio reports if a connection is lost while it writes.
-LOST_WHILE_WRITING = "Internal error from Core"
+# Without the server's details, these codes come from gRPC or a proxy, and mean that the connection was lost.
+_LOST_CONNECTION = frozenset({grpc.StatusCode.ABORTED, grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN})
 
 
 class CallError(Exception):
@@ -133,14 +133,14 @@ _CODES = {code.value[0]: code for code in grpc.StatusCode}
 
 def parse_rpc_error(failure: grpc.aio.AioRpcError, method: str = "") -> CallError:
     """Return the error of a failed call."""
-    code = failure.code()
-    message = failure.details() or ""
-    if message == LOST_WHILE_WRITING:
-        return Unavailable(grpc.StatusCode.UNAVAILABLE, "the connection was lost", method=method)
-
     for key, value in failure.trailing_metadata() or ():
         if key == _DETAILS_KEY:
             return parse_error_status(status_pb2.Status.FromString(value), method)
+
+    code = failure.code()
+    message = failure.details() or ""
+    if code in _LOST_CONNECTION:
+        return Unavailable(grpc.StatusCode.UNAVAILABLE, f"the connection was lost: {message}", method=method)
 
     error_class = _ERROR_CLASSES.get(code, CallError)
     return error_class(code, message, method=method)

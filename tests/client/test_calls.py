@@ -27,7 +27,7 @@ from gig.client import (
     ride,
 )
 from gig.client.connection import PAGE_SIZE, get_method
-from gig.client.errors import CallError, parse_error_status
+from gig.client.errors import CallError, parse_error_status, parse_rpc_error
 from gig.client.retries import Attempts
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
@@ -86,6 +86,25 @@ async def test_a_call_beyond_a_limit_waits_as_long_as_the_server_says() -> None:
         await Attempts(Retries(limit_s=0.01)).wait_after(busy)
     too_large = CallError(grpc.StatusCode.RESOURCE_EXHAUSTED, "the answer is too large")
     assert Retries().pause_s(too_large, 1) is None
+
+
+@pytest.mark.parametrize("code", grpc.StatusCode)
+def test_an_error_without_details_is_repeated_if_the_contract_calls_it_temporary(code: grpc.StatusCode) -> None:
+    temporary = code.name in {"UNAVAILABLE", "CANCELLED", "DEADLINE_EXCEEDED", "ABORTED", "INTERNAL", "UNKNOWN"}
+
+    error = parse_rpc_error(grpc.aio.AioRpcError(code, grpc.aio.Metadata(), grpc.aio.Metadata(), "Stream removed"))
+
+    assert isinstance(error, Unavailable) == temporary
+    assert (Retries().pause_s(error, 1) is not None) == temporary
+
+
+def test_an_internal_error_that_the_server_reports_is_not_repeated() -> None:
+    status = errors.build_status(grpc.StatusCode.INTERNAL, "Internal error (incident 1).", [])
+    details = grpc.aio.Metadata(("grpc-status-details-bin", status.SerializeToString()))
+
+    error = parse_rpc_error(grpc.aio.AioRpcError(grpc.StatusCode.INTERNAL, grpc.aio.Metadata(), details))
+
+    assert Retries().pause_s(error, 1) is None
 
 
 async def test_a_refused_token_is_replaced_once(wire) -> None:

@@ -12,11 +12,12 @@ from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 
 from dispatcher.core.messages import copy_message, iter_submessages
-from gig.client.errors import LOST_WHILE_WRITING
 from load_tests.load_generator.people.tokens import Metadata
 
 # A call that takes this long hangs.
 LIMIT_S = 60.0
+# The details that grpc.aio reports if a connection is lost while it writes.
+LOST_WHILE_WRITING = "Internal error from Core"
 
 
 @dataclass(frozen=True, slots=True)

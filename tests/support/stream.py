@@ -7,7 +7,6 @@ from typing import Any
 
 import grpc
 
-from gig.client.errors import LOST_WHILE_WRITING
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as rpc
 from gig.v1 import job_pb2 as job_pb
@@ -15,6 +14,7 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.load_generator.people.tokens import Wallet
 from tests.support.kit import spec
+from tests.support.raw_calls import LOST_WHILE_WRITING
 from tests.support.signing import WALLET
 
 LIMIT_S = 20.0

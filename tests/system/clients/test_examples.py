@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import shutil
 import signal
 import subprocess
@@ -10,9 +11,12 @@ from pathlib import Path
 import pytest
 from playwright.async_api import Page
 
-from gig.client import AsyncRiderClient, ride
-from load_tests.load_generator.processes.server import ServerProcess
+from gig.client import AsyncOperatorClient, AsyncRiderClient, ride
+from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_ASSIGN_JOB
+from load_tests.load_generator.processes.server import ServerProcess, running_server
+from services.local.nats import free_port
 from tests.support.browser import running_browser
+from tests.support.interventions import agreed
 from tests.system.clients.conftest import LIMIT_S, Run
 from tests.system.clients.sites import served
 
@@ -87,6 +91,62 @@ async def test_the_courier_in_node_drives_the_rider_in_the_browser(
             assert courier.wait(LIMIT_S) == 0
         finally:
             courier.kill()
+
+
+async def order_ride(server: ServerProcess) -> str:
+    async with AsyncRiderClient(server.target, "ann", server.wallet.token("client", "ann")) as ann:
+        return (await ann.place(ride((40.7527, -73.9772), (40.7580, -73.9855)))).job_id
+
+
+async def assign_ride_to_bo(server: ServerProcess) -> None:
+    job_id = await order_ride(server)
+    async with AsyncOperatorClient(server.target, "olu", server.wallet.token("operator", "olu")) as olu:
+        done = await olu.intervene(INTERVENTION_KIND_ASSIGN_JOB, "by phone", job_ids=[job_id], assignment=agreed("bo"))
+    assert done.results[0].error == ""
+
+
+async def wait_for_line(program: asyncio.subprocess.Process, start: str) -> None:
+    assert program.stdout is not None
+    async with asyncio.timeout(LIMIT_S):
+        while not (line := await program.stdout.readline()).decode().startswith(start):
+            assert line, "the program has ended"
+
+
+async def test_the_courier_in_node_misses_no_job_through_a_restart_and_a_crash(
+    node_courier: Path, programs: dict[str, str]
+) -> None:
+    async with running_server("--grpc-address", f"127.0.0.1:{free_port()}") as server:
+        variables = {"TOKEN": server.wallet.token("courier", "bo"), "SERVER": server.target}
+        courier = await asyncio.create_subprocess_exec(
+            "node", "courier.js", cwd=node_courier, env=programs | variables, stdout=subprocess.PIPE
+        )
+        try:
+            await order_ride(server)
+            await wait_for_line(courier, "Completed")
+
+            # The job comes while the app is away, so only a resumed session gets it as a message.
+            await server.stop()
+            await wait_for_line(courier, "No connection")
+            courier.send_signal(signal.SIGSTOP)
+            await server.start()
+            await assign_ride_to_bo(server)
+            courier.send_signal(signal.SIGCONT)
+            await wait_for_line(courier, "Completed")
+
+            # The app reads this job after the crash, so it must send its reports again.
+            courier.send_signal(signal.SIGSTOP)
+            await assign_ride_to_bo(server)
+            await server.crash()
+            courier.send_signal(signal.SIGCONT)
+            await server.start()
+            await wait_for_line(courier, "Completed")
+
+            courier.send_signal(signal.SIGINT)
+            assert await courier.wait() == 0
+        finally:
+            if courier.returncode is None:
+                courier.kill()
+                await courier.wait()
 
 
 def code_lines(text: str) -> int:

@@ -17,7 +17,7 @@ import numpy as np
 from typer.testing import CliRunner
 
 from dispatcher.log.ack_log import write_ack_log
-from gig.client.errors import LOST_WHILE_WRITING
+from gig.client.errors import Unavailable, parse_rpc_error
 from load_tests.cities.city import GeneratedCity
 from load_tests.load_generator.people.scenario import POLL_S, LoadScenario
 from load_tests.load_generator.processes.server import ServerProcess, make_data_directory
@@ -159,12 +159,9 @@ async def fault_scenario(
         shutil.rmtree(folder, ignore_errors=True)
 
 
-RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
-
-
 def is_cut(error: grpc.aio.AioRpcError) -> bool:
     """Return whether the connection failed, so that the same request may be sent again."""
-    return error.code() in RETRIED or error.details() == LOST_WHILE_WRITING
+    return isinstance(parse_rpc_error(error), Unavailable)
 
 
 def is_away(error: grpc.aio.AioRpcError) -> bool:
