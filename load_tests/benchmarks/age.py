@@ -28,7 +28,7 @@ from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import log_service_pb2 as log_pb
 from gig.v1 import months_pb2 as months_pb
-from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from load_tests.benchmarks.harness import Benchmark, Result, missing_for_server, print_progress
@@ -144,7 +144,7 @@ def _list_tasks(
 
     return {
         "gig log retain": gig("log retain"),
-        "the newest jobs": partial(operator.call, operations_pb.OperationsServiceListJobsRequest()),
+        "the newest jobs": partial(operator.call, lists_pb.OperationsServiceListJobsRequest()),
         "a month's accounts": partial(operator.call, months_pb.GetMonthRequest(month=month)),
         "a week's statement": partial(courier.call, pay_pb.GetStatementRequest(**week)),
         "a courier's decisions": partial(courier.call, transparency_pb.ListDecisionsRequest(person_id=COURIER)),

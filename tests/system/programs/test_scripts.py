@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import subprocess
 import sys
 from pathlib import Path
 
 from prometheus_client import CollectorRegistry, generate_latest
+from typer.testing import CliRunner
 
 from dispatcher.log.files import write_log
 from dispatcher.measures.report import compute_reading
 from load_tests.simulation.busy_market import BusyMarket
+from services.cli.main import app
 from services.local.nats import free_port
 from services.local.postgres_programs import INSTALLED
 from services.runtime.metrics import serve_status
@@ -84,3 +87,11 @@ def test_another_process_opens_the_same_road_network(tmp_path: Path) -> None:
     leg = (*streets.place(0, 0), *streets.place(2, 2), 0.0)
     with ProcessPool(1) as pool:
         assert pool.submit(roads.leg, *leg).result() == roads.leg(*leg)
+
+
+def test_the_benchmark_of_age_carries_out_each_task_beside_a_server() -> None:
+    outcome = CliRunner().invoke(app(), ["bench", "age", "--days", "1", "--json"])
+    assert outcome.exit_code == 0, outcome.output
+    result = json.loads(outcome.stdout)
+    assert {"first notice", "gig restore", "erasure of a client"} <= {row["task"] for row in result["tasks"]}
+    assert result["database_mb"] > result["backup_mb"]
