@@ -137,7 +137,9 @@ def _list_tasks(
     now = datetime.now(UTC)
     month = f"{now - timedelta(days=1):%Y-%m}"
     week: dict[str, Any] = {"worker_id": COURIER, "start_time": now - timedelta(days=7), "end_time": now}
-    notice = transparency_pb.GetReportRequest(kind="REPORT_KIND_NOTICE", format="REPORT_FORMAT_PDF")
+    notice = transparency_pb.GetReportRequest(
+        kind=transparency_pb.REPORT_KIND_NOTICE, format=transparency_pb.REPORT_FORMAT_PDF
+    )
 
     def gig(command: str, data_dir: str = "data") -> Task:
         return partial(_run_command, folder, [*command.split(), "--market", market_id, "--data-dir", data_dir])
@@ -175,7 +177,7 @@ async def _time_task(name: str, task: Task, operator: AsyncOperatorClient) -> Re
     print_progress(f"Timing {name}")
     began = time.perf_counter()
     running = asyncio.ensure_future(task())
-    quotes_s = []
+    quotes_s: list[float] = []
 
     async def quote_regularly() -> None:
         while not running.done():
