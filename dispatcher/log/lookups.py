@@ -137,7 +137,7 @@ async def list_courier_jobs(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int, job_ids: Sequence[str]
 ) -> list[job_pb.Job]:
     """Return the jobs that a courier held between two times, and the courier's jobs among ``job_ids``, oldest first."""
-    bounds = to_sql_time(start_us), to_sql_time(end_us)
+    bounds = await _fetch_period_bounds(pool, market_id, courier_id, start_us, end_us)
     rows = await pool.fetch(query("tasks"), market_id, courier_id, list(job_ids), *bounds)
     return [job_pb.Job.FromString(row["body"]) for row in rows]
 
@@ -154,7 +154,8 @@ async def fetch_time_by_phase(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> dict[int, timedelta]:
     """Return a courier's time by phase; see dispatcher.market.state.couriers."""
-    rows = await pool.fetch(query("phases"), market_id, courier_id, to_sql_time(start_us), to_sql_time(end_us))
+    bounds = await _fetch_period_bounds(pool, market_id, courier_id, start_us, end_us)
+    rows = await pool.fetch(query("phases"), market_id, courier_id, *bounds)
     return {row["phase"] - 1: row["spent"] for row in rows}  # 0 in the table: offline
 
 
@@ -162,10 +163,18 @@ async def fetch_engaged_metres(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> int | None:
     """Return how far a courier drove for jobs between two times, or None if the log records no leg."""
-    metres: int | None = await pool.fetchval(
-        query("engaged_metres"), market_id, courier_id, to_sql_time(start_us), to_sql_time(end_us)
-    )
+    bounds = await _fetch_period_bounds(pool, market_id, courier_id, start_us, end_us)
+    metres: int | None = await pool.fetchval(query("engaged_metres"), market_id, courier_id, *bounds)
     return metres
+
+
+async def _fetch_period_bounds(
+    pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
+) -> tuple[datetime, datetime, int]:
+    """Return a period's times for a query, and an event before it, so that the query skips the courier's past."""
+    start = to_sql_time(start_us)
+    sequence = await pool.fetchval(query("last_phase_before"), market_id, courier_id, start)
+    return start, to_sql_time(end_us), sequence or 0
 
 
 async def list_opinions(

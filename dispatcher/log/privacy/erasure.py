@@ -51,9 +51,12 @@ async def prepare_erasure(pool: asyncpg.Pool, market_id: str, person_id: str, ps
 
 async def search(connection: Connection, market_id: str, erased: Erased, after: int, until: int) -> RedactedEvents:
     """Find and redact the events with ``after`` < sequence <= ``until`` that name the person or hold their texts."""
-    rows = await connection.fetch(
-        query("erase_events"), market_id, after, until, *_build_search_patterns(erased.person_id), list(erased.job_ids)
-    )
+    # The events of the person's jobs contain labels of places. A shop can have more jobs than this part of the log.
+    history = await connection.fetch(query("jobs_of_events"), market_id, after, until)
+    sequences = [sequence for sequence, job_id in history if job_id in erased.job_ids]
+
+    patterns = _build_search_patterns(erased.person_id)
+    rows = await connection.fetch(query("erase_events"), market_id, after, until, *patterns, sequences)
     return redact(((row["sequence"], row["body"]) for row in rows), erased)
 
 

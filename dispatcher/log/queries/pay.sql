@@ -156,5 +156,6 @@ WHERE market_id = $1 AND courier_id = $2 AND (shift_id = $3 OR (end_time > $4 AN
 ORDER BY start_time
 
 -- name: engaged_metres
--- The length of a courier's legs that ended from $3 until before $4. NULL if none is recorded.
-SELECT sum(metres)::bigint FROM courier_phase WHERE market_id = $1 AND courier_id = $2 AND time >= $3 AND time < $4
+-- The length of a courier's legs that ended from $3 until before $4. NULL if none is recorded. Event $5 is before $3.
+SELECT sum(metres)::bigint FROM courier_phase
+WHERE market_id = $1 AND courier_id = $2 AND sequence > $5 AND time >= $3 AND time < $4

@@ -37,13 +37,21 @@ SELECT time, phase FROM courier_phase WHERE market_id = $1 AND courier_id = $2 O
 SELECT courier_id, phase, sequence, (extract(epoch FROM time) * 1000000)::bigint AS micros
 FROM courier_phase WHERE market_id = $1 ORDER BY courier_id, sequence
 
+-- name: last_phase_before
+-- The courier's last change of phase that was logged before $3. Queries about later times can skip all earlier rows.
+SELECT sequence FROM courier_phase AS phase
+WHERE market_id = $1 AND courier_id = $2 AND time < $3
+    AND (SELECT time FROM event WHERE market_id = $1 AND sequence = phase.sequence) < $3
+ORDER BY sequence DESC LIMIT 1
+
 -- name: phases
 -- Time that a courier spent in each phase between $3 and $4. A phase lasts until the next one starts. If a step was
 -- reported late, its phase starts when the step happened, but not before the phase of the previous report.
+-- Event $5 is before $3.
 WITH begun AS (
     SELECT phase, sequence, max(time) OVER (ORDER BY sequence) AS start
     FROM courier_phase
-    WHERE market_id = $1 AND courier_id = $2
+    WHERE market_id = $1 AND courier_id = $2 AND sequence >= $5
 ),
 period AS (
     SELECT phase, start, lead(start, 1, $4) OVER (ORDER BY sequence) AS finish FROM begun

@@ -75,11 +75,11 @@ ORDER BY sequence
 SELECT review_id, time, spent, outcome FROM review_opinion WHERE market_id = $1 AND reviewer_id = $2 ORDER BY sequence
 
 -- name: tasks
--- Jobs that a courier held between $4 and $5, and the courier's jobs among $3.
+-- Jobs that a courier held between $4 and $5, and the courier's jobs among $3. Event $6 is before $4.
 SELECT body FROM job
 WHERE market_id = $1 AND courier_id = $2 AND courier_id <> '' AND (
     job_id = ANY ($3)
-    OR EXISTS (
+    OR sequence > $6 AND EXISTS (
         SELECT FROM job_history AS past
         WHERE past.market_id = $1 AND past.job_id = job.job_id
             AND past.kind IN ('courier_arrived', 'job_picked_up', 'job_completed', 'job_failed', 'offer_answered')

@@ -5,3 +5,6 @@ CREATE TABLE whole_measures (
     sequence bigint NOT NULL,
     measures bytea NOT NULL
 );
+
+-- An erasure searches the log in parts.
+CREATE INDEX job_history_by_sequence ON job_history (market_id, sequence);
