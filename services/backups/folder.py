@@ -94,6 +94,22 @@ def select_kept(times: Collection[datetime], now: datetime) -> set[datetime]:
     return {max(times), *daily, *recent}
 
 
+def date_backups(folder: Path, now: datetime) -> dict[Path, datetime]:
+    """Return the time of each backup, which is never later than the next one's or than ``now``.
+
+    The names stay in order. So after one backup with a clock that was ahead, all later names are too far ahead.
+    """
+    times = {}
+    limit = now
+    for backup in reversed(list_backups(folder)):
+        time = parse_backup_time(backup)
+        if time > now and (manifest := read_manifest(backup)):
+            time = manifest.time
+        limit = min(limit, time)
+        times[backup] = limit
+    return times
+
+
 def list_backups(folder: Path) -> list[Path]:
     """Return the complete backups in a folder, the oldest first."""
     return sorted(folder.glob(NAME_PATTERN))

@@ -48,7 +48,8 @@ class BackupSchedule:
         """Back up, unless the database is new or this version has made the newest backup. Call it before migrating."""
         try:
             newest = await asyncio.wait_for(asyncio.to_thread(read_newest_manifest, self._folder), READ_LIMIT_S)
-        except (OSError, ValueError):  # the first hourly backup reports it
+        except (OSError, ValueError):  # the first hourly backup says why
+            log.warning("cannot read %s, so the server starts without backing up first", self._folder)
             return
 
         if newest is not None:
@@ -63,7 +64,7 @@ class BackupSchedule:
             await connection.close()
 
         if has_markets:
-            log.info("backing up to %s before this version changes the database", self._folder)
+            log.info("%s has no backup by this version, so the server backs up before it starts", self._folder)
             await self._back_up()
 
     async def keep_backing_up(self) -> None:
@@ -85,6 +86,7 @@ class BackupSchedule:
             log.error("the backup has failed: %s", self.status.failure)
         else:
             self.status.newest_s = began_s
+            log.info("backed up to %s", self._folder)
 
 
 def _try_backup(folder: Path, settings: Settings, dsn: str) -> str:

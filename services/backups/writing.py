@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import fcntl
 import os
-import shlex
 import shutil
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -31,6 +30,7 @@ from services.backups.folder import (
     Photo,
     SavedLog,
     compute_checksum,
+    date_backups,
     list_backups,
     parse_backup_time,
     read_manifest,
@@ -88,8 +88,8 @@ def prepare_folder(folder: Path, data_dir: Path) -> None:
     if not (folder / MARKER).exists():
         if name in known_folders:
             raise BackupError(
-                f"{folder} is no longer the folder of the backups: mount its disk. To begin again without the earlier "
-                f"backups, create the folder and run: touch {shlex.quote(str(folder / MARKER))}"
+                f"{folder} is missing or has been emptied: mount its disk. If the earlier backups are lost, create "
+                f"the folder, and an empty file named {MARKER} in it"
             )
         if not folder.parent.is_dir():
             raise BackupError(f"{folder.parent} does not exist: mount its disk, or create it")
@@ -216,15 +216,17 @@ def _sync(path: Path) -> None:
 
 def _thin_out(folder: Path, now: datetime) -> None:
     """Delete the backups that are no longer kept, and the shared files that only they name."""
-    backups = {parse_backup_time(backup): backup for backup in list_backups(folder)}
-    kept_times = select_kept(backups, now)
-
-    needed: set[str] = set()
-    for time, backup in backups.items():
+    times = date_backups(folder, now)
+    kept_times = select_kept(times.values(), now)
+    for backup, time in times.items():
         if time not in kept_times:
             shutil.rmtree(backup.rename(folder / UNFINISHED))
-        elif manifest := read_manifest(backup):
-            needed |= manifest.shared_checksums
+
+    needed: set[str] = set()
+    for manifest in map(read_manifest, list_backups(folder)):
+        if manifest is None:  # its backup may need any file
+            return
+        needed |= manifest.shared_checksums
 
     for file in (folder / SHARED).glob("[0-9a-f]" * 64):
         if file.name not in needed:

@@ -92,13 +92,13 @@ SELECT market_id, epoch, last_sequence FROM market WHERE epoch > 0 ORDER BY mark
 
 -- name: discard_restore
 -- Delete the log, and what follows from it, of a market whose restore did not end. Such a market has a negative epoch.
+-- Erasures that were in progress stay, so that the server completes them.
 WITH
     unfinished AS (UPDATE market SET last_sequence = 0 WHERE market_id = $1 AND epoch < 0 RETURNING market_id),
     events AS (DELETE FROM event WHERE market_id IN (SELECT market_id FROM unfinished)),
     leaves AS (DELETE FROM tree_leaf WHERE market_id IN (SELECT market_id FROM unfinished)),
     stages AS (DELETE FROM retention WHERE market_id IN (SELECT market_id FROM unfinished)),
     rewrites AS (DELETE FROM rewriting WHERE market_id IN (SELECT market_id FROM unfinished)),
-    erasures AS (DELETE FROM erasure WHERE market_id IN (SELECT market_id FROM unfinished)),
     measures AS (DELETE FROM whole_measures WHERE market_id IN (SELECT market_id FROM unfinished)),
     snapshots AS (DELETE FROM snapshot WHERE market_id IN (SELECT market_id FROM unfinished))
 SELECT true FROM unfinished

@@ -38,6 +38,7 @@ from services.cli.stored_log import (
     open_stored_log,
     read_log_events,
 )
+from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings
 
 log_app = typer.Typer(help="Export, show, check or audit a market's event log.", no_args_is_help=True)
@@ -228,15 +229,16 @@ async def retain(settings: Settings, as_json: options.Json = False) -> None:
 
         policy = policy_pb.Policy()
         now_us = 0
-        courier_numbers: dict[str, int] = {}
-        async for event in store.read():
-            now_us = timestamp_us(event.time)
-            if event.HasField("policy_set"):
-                policy = event.policy_set.policy
-            if event.HasField("courier_online"):
-                courier_numbers[event.courier_online.courier_id] = event.courier_online.courier_number
+        numbers: dict[str, int] = {}
+        with progress_bar("applying retention"):
+            async for event in store.read():
+                now_us = timestamp_us(event.time)
+                if event.HasField("policy_set"):
+                    policy = event.policy_set.policy
+                if event.HasField("courier_online"):
+                    numbers[event.courier_online.courier_id] = event.courier_online.courier_number
 
-        counts = await retention.apply_retention(store.pool, store.market_id, policy.privacy, now_us, courier_numbers)
+            counts = await retention.apply_retention(store.pool, store.market_id, policy.privacy, now_us, numbers)
 
     if as_json:
         print(json.dumps(counts))

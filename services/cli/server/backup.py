@@ -77,7 +77,10 @@ async def backup(
 
 
 def _find_backup(folder: Path) -> Path | None:
-    """Return the newest backup in a folder, or the folder itself if it is one backup."""
+    """Return the newest backup in a folder, or the folder itself if it is one backup. Raises BackupError."""
+    if not folder.exists():
+        raise BackupError(f"{folder} does not exist: mount its disk, or correct the path")
+
     absolute = folder.resolve()
     if absolute in list_backups(absolute.parent):
         return absolute
@@ -112,7 +115,8 @@ async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
         summary = {"backup": str(path), "events": event_count, "faults": fault_count, "first_faults": first_faults}
         print(json.dumps(summary))
     else:
-        typer.echo(f"Checked {path}: {pluralise(event_count, 'event')}, {pluralise(fault_count, 'fault')}")
+        counts = f"{pluralise(event_count, 'event')}, {pluralise(fault_count, 'fault')}"
+        typer.echo(f"Restored {path} as a trial, and checked its log and ledger: {counts}")
     report_violations(first_faults, fault_count, "faults")
 
 
@@ -136,10 +140,20 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
             raise BackupError(f"--until needs --market with one of the backup's markets, such as {market_id}")
         _check_until(until, manifest.logs[market_id].last_sequence)
 
+    had_settings = settings.file is not None
     settings = restoring.restore_settings(path, manifest, settings)
     verifier = LogVerifier()
     with run_database(settings.database_url, settings) as dsn:
-        await restoring.check_empty(dsn)
+        try:
+            await restoring.check_empty(dsn)
+        except BackupError:
+            if settings.file and not had_settings:
+                settings.file.unlink()  # it names the database of a market that may be in use
+            raise
+
+        typer.echo(f"Restoring {path}", err=True)
+        if settings.backups:
+            warn(f"this market backs up into {settings.backups}: if it is only a trial, remove backups from gig.toml")
         for warning in restoring.restore_files(path, manifest, settings, damaged):
             warn(warning)
         with progress_bar("restoring") as report_share:

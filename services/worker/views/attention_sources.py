@@ -310,12 +310,12 @@ def find_backup_problems(sources: OverviewSources) -> Iterator[oversight_pb.Atte
     else:
         return
 
-    newest = f"The newest backup is {format_duration(age_us)} old." if status.newest_s else "No backup was found."
+    newest = f"The newest backup is {format_duration(age_us)} old. " if status.newest_s else ""
     yield oversight_pb.AttentionItem(
         id=sources.runtime.market.derive_id("backup", sources.runtime.market_id),
         kind=oversight_pb.ATTENTION_KIND_BACKUP,
         since=timestamp((sources.runtime.clock.now() - age_us) // SECOND * SECOND),
-        sentence=f"{newest} {problem}",
+        sentence=newest + problem,
     )
 
 
@@ -332,8 +332,8 @@ def find_recent_restore(runtime: MarketRuntime) -> Iterator[oversight_pb.Attenti
         since=timestamp(gap[0]),
         sentence=(
             f"The market was restored from a backup. Work from {start} to {end} is missing. Enter its jobs and "
-            "payments again, and repeat its erasures and sign-outs. Some phones need a new invitation. This notice "
-            "stays for 3 days."
+            "payments again, repeat its erasures and sign-outs, and revoke its revoked keys again. Some phones need a "
+            "new invitation. This notice stays for 3 days."
         ),
     )
 

@@ -8,6 +8,7 @@ import secrets
 import shutil
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import asyncpg
@@ -22,7 +23,7 @@ from dispatcher.log.store import LogStore, open_pool
 from gig.v1.events_pb2 import Event
 from services.backups import restoring, schedule, writing
 from services.backups.dumps import split_password
-from services.backups.folder import list_backups
+from services.backups.folder import date_backups, list_backups, select_kept
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.settings import resolve
@@ -115,6 +116,7 @@ async def test_a_restore_into_another_database_sets_up_the_folder_and_replaces_n
 
 async def test_a_restore_up_to_an_event_computes_the_tables_again_and_keeps_the_photos_of_its_jobs(site: Site) -> None:
     await site.execute("UPDATE job SET client_id = 'forged'")
+    await site.execute("INSERT INTO erasure VALUES ('main', 'ann', 'in-progress')")
     await site.back_up()
     placed = next(event.sequence for event in site.log if event.HasField("job_placed"))
 
@@ -126,6 +128,7 @@ async def test_a_restore_up_to_an_event_computes_the_tables_again_and_keeps_the_
             assert await LogStore(pool, "main").length() == until
             assert await pool.fetchval("SELECT count(*) FROM job WHERE client_id <> 'forged'") == count
             assert await pool.fetchval("SELECT count(*) FROM proof_file") == count
+            assert await pool.fetchval("SELECT person_id FROM erasure") == "ann"
 
 
 async def test_a_restore_names_a_damaged_file_and_the_backup_before_it(site: Site) -> None:
@@ -161,6 +164,30 @@ async def test_an_erased_photo_goes_with_the_last_backup_that_names_it(site: Sit
     await site.back_up()
     assert len(list_backups(site.backups)) == 2
     assert PHOTO not in site.read_backups().values()
+
+
+async def test_backups_are_thinned_out_again_after_one_with_a_clock_that_was_ahead(site: Site) -> None:
+    list_backups(site.backups)[0].rename(site.backups / "2999-01-01T000000Z")
+    await site.back_up()
+    ahead, later = list_backups(site.backups)
+
+    in_two_months = datetime.now(UTC) + timedelta(days=60)
+    times = date_backups(site.backups, in_two_months)
+    assert times[ahead] <= times[later] <= datetime.now(UTC)
+    assert select_kept([*times.values(), in_two_months], in_two_months) == {in_two_months}
+
+
+async def test_a_damaged_manifest_loses_no_photo(site: Site) -> None:
+    (list_backups(site.backups)[0] / "manifest.json").write_text("damaged", "utf-8")
+    await site.execute("DELETE FROM proof_file")
+    await site.back_up()
+    assert PHOTO in site.read_backups().values()
+
+
+async def test_a_refused_restore_leaves_no_settings_that_name_the_database_in_use(site: Site) -> None:
+    assert "already has events" in (await site.gig("restore", site.backups)).stderr
+    assert not Path("gig.toml").exists()
+    assert "does not exist: mount its disk" in (await site.gig("restore", site.root / "disk")).stderr
 
 
 async def test_an_interrupted_backup_changes_nothing(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
