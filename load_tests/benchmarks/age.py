@@ -70,6 +70,9 @@ async def run(
     try:
         write_history(folder / "events.log", days)
         market_id = await store_history(folder / "events.log", folder / "data")
+
+        print_progress("Applying retention")
+        await _run_command(folder, ["log", "retain", "--market", market_id, "--data-dir", "data"])
         return {"days": days} | await time_tasks(folder, market_id)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
@@ -145,7 +148,6 @@ def _list_tasks(
         return partial(_run_command, folder, [*command.split(), "--market", market_id, "--data-dir", data_dir])
 
     return {
-        "gig log retain": gig("log retain"),
         "the newest jobs": partial(operator.call, lists_pb.OperationsServiceListJobsRequest()),
         "a month's accounts": partial(operator.call, months_pb.GetMonthRequest(month=month)),
         "a week's statement": partial(courier.call, pay_pb.GetStatementRequest(**week)),
