@@ -455,7 +455,7 @@ def test_a_repeated_shift_is_counted_in_csv_and_parquet(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("late", ["request", "shift"])
-@pytest.mark.parametrize(("year", "taken"), [(2027, True), (2028, False), (2126, False)])
+@pytest.mark.parametrize(("year", "taken"), [(2029, True), (2030, False), (2126, False)])
 def test_a_trace_too_long_to_replay_is_refused(tmp_path: Path, late: str, year: int, taken: bool) -> None:
     shifts = [("2026-05-01T09:00:00Z", f"{year if late == 'shift' else 2026}-05-01T12:00:00Z")]
     path = with_shifts(tmp_path / "mine.csv", *shifts)
