@@ -9,6 +9,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from prometheus_client import CollectorRegistry, generate_latest
 from typer.testing import CliRunner
 
@@ -89,6 +90,7 @@ def test_another_process_opens_the_same_road_network(tmp_path: Path) -> None:
         assert pool.submit(roads.leg, *leg).result() == roads.leg(*leg)
 
 
+@pytest.mark.timeout(1200)  # it starts a server and seven commands, one after the other
 def test_the_benchmark_of_age_carries_out_each_task_beside_a_server() -> None:
     outcome = CliRunner().invoke(app(), ["bench", "age", "--days", "1", "--json"])
     assert outcome.exit_code == 0, outcome.output
