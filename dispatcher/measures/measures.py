@@ -5,11 +5,11 @@ Each event updates first the shared records, then the accumulators of single mea
 
 from __future__ import annotations
 
+import zlib
 from dataclasses import fields, is_dataclass
 from functools import cache
 from types import MethodType
 from typing import Any, TypeVar, get_args, get_type_hints
-from zlib import crc32
 
 from pydantic import BaseModel, ConfigDict, create_model
 
@@ -40,7 +40,7 @@ def _build_schema(version: int) -> tuple[str, type[BaseModel]]:
     """
     parts: dict[str, type[Any]] = {"records": Records, **ACCUMULATORS}
     shapes = [(name, _describe_type(part)) for name, part in parts.items()]
-    checksum = crc32(repr(shapes).encode())
+    checksum = zlib.crc32(repr(shapes).encode())
 
     model_fields: dict[str, Any] = {name: (part, ...) for name, part in parts.items()}
     model = create_model("Stored", __config__=CONFIG, form=(str, ...), **model_fields)
@@ -185,3 +185,15 @@ class Measures:
 
         snapshot = model.model_validate_json(text)
         return cls({name: getattr(snapshot, name) for name in model.model_fields if name != "form"})
+
+    def pack(self) -> bytes:
+        """Return a compressed snapshot."""
+        return zlib.compress(self.to_json().encode(), 1)
+
+    @classmethod
+    def unpack(cls, packed: bytes | None) -> Measures | None:
+        """Restore a compressed snapshot. Return None if it is missing, damaged or of another version."""
+        try:
+            return cls.from_json(zlib.decompress(packed or b"").decode())
+        except (zlib.error, ValueError):
+            return None

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import AsyncIterator
-from contextlib import suppress
 from datetime import UTC
 
 from dispatcher.core.time_zones import day_start_us
@@ -44,9 +42,7 @@ async def read_needed_events(collector: Collector, log: LogReader) -> AsyncItera
 
 async def _load_measures_before(log: LogReader, time_us: int) -> Measures:
     """Return the measures of the last snapshot before a time, or those of an empty log if they cannot be used."""
-    packed = await log.database.fetchval(query("measures_before"), log.market_id, time_us)
-    with suppress(zlib.error, ValueError):
-        measures = Measures.from_json(zlib.decompress(packed or b"").decode())
-        if measures.records.now_us < time_us:  # an idle server counts time beyond its last event
-            return measures
+    measures = Measures.unpack(await log.database.fetchval(query("measures_before"), log.market_id, time_us))
+    if measures and measures.records.now_us < time_us:  # an idle server counts time beyond its last event
+        return measures
     return Measures()

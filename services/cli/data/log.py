@@ -225,19 +225,19 @@ async def retain(settings: Settings, as_json: options.Json = False) -> None:
     """Round and delete old positions as the policy in force requires. A running server does this every hour."""
     # Apply the policy in force at the log's last event, as of the time of that event.
     async with open_stored_log(settings) as store:
-        await fetch_log_length(store)  # raises if the market does not exist
-
         policy = policy_pb.Policy()
         now_us = 0
         numbers: dict[str, int] = {}
-        with progress_bar("applying retention"):
+        with show_progress("reading", await fetch_log_length(store)) as report:
             async for event in store.read():
                 now_us = timestamp_us(event.time)
                 if event.HasField("policy_set"):
                     policy = event.policy_set.policy
                 if event.HasField("courier_online"):
                     numbers[event.courier_online.courier_id] = event.courier_online.courier_number
+                report(event.sequence)
 
+        with progress_bar("applying retention"):
             counts = await retention.apply_retention(store.pool, store.market_id, policy.privacy, now_us, numbers)
 
     if as_json:

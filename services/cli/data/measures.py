@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, tzinfo
 from pathlib import Path
@@ -14,15 +14,17 @@ from rich.table import Table
 
 from dispatcher.core.formatting import format_moment
 from dispatcher.core.times import LATEST_US, SECOND
+from dispatcher.log.store import LogReader
 from dispatcher.measures import CATALOGUE, Measures, Reading, Window
 from dispatcher.measures.declaration import Family, Measure, to_named_values
 from dispatcher.measures.records.window import WHOLE_LOG
 from dispatcher.measures.report import format_catalogue, serialise_reading
 from dispatcher.measures.units import format_value
+from gig.v1 import events_pb2 as events_pb
 from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.output import print_table
-from services.cli.stored_log import apply_log, find_log_time_zone, open_log_as_of_now
+from services.cli.stored_log import apply_log, find_log_time_zone
 from services.runtime.settings import Settings
 from services.worker.recovery.summaries import load_whole_measures
 
@@ -62,16 +64,7 @@ async def measures(
         return
 
     window = await _parse_window(since, until, source, settings)
-    market_measures = Measures(window=window)
-    if source is None and window == WHOLE_LOG:
-        async with open_log_as_of_now(settings) as log:
-            market_measures = await load_whole_measures(log)
-
-    await apply_log(
-        market_measures.apply, source, settings, "measuring", lambda log: log.read(market_measures.sequence)
-    )
-    market_measures.advance_to(market_measures.records.now_us)
-    reading = Reading(market_measures)
+    reading = Reading(await _compute_measures(window, source, settings))
 
     records = reading.records
     if window.start_us > records.now_us or window.end_us < records.opened_us:
@@ -84,6 +77,22 @@ async def measures(
         print(json.dumps(serialise_reading(reading, selection)))
         return
     _print_measures(reading, selection)
+
+
+async def _compute_measures(window: Window, source: Path | None, settings: Settings) -> Measures:
+    """Return the measures of a log. For the whole log of a market, continue those that its server has stored."""
+    computed = Measures(window=window)
+
+    async def read_missing_events(log: LogReader) -> AsyncIterator[events_pb.Event]:
+        nonlocal computed
+        if window == WHOLE_LOG:
+            computed = await load_whole_measures(log)
+        async for event in log.read(computed.sequence):
+            yield event
+
+    await apply_log(lambda event: computed.apply(event), source, settings, "measuring", read_missing_events)
+    computed.advance_to(computed.records.now_us)
+    return computed
 
 
 async def _parse_window(since: str | None, until: str | None, source: Path | None, settings: Settings) -> Window:

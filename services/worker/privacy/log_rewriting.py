@@ -78,7 +78,7 @@ def rename_whole_measures(dsn: str, market_id: str, erased: Erased) -> bytes:
     """Return the stored measures of the whole log, pseudonymised and compressed."""
     measures = run_connected(dsn, lambda connection: load_whole_measures(LogReader(connection, market_id)))
     measures.rename(erased.person_id, erased.pseudonym)
-    return compress_snapshot(measures.to_json().encode())
+    return measures.pack()
 
 
 def _rename_in_snapshot(market: Market, measures: str, erased: Erased, touched: TouchedRecords) -> RenamedSnapshot:

@@ -6,13 +6,11 @@ A receipt, a report and `gig measures` then read only the newest events, however
 from __future__ import annotations
 
 import logging
-import zlib
 from concurrent.futures import BrokenExecutor
-from contextlib import suppress
 
 from dispatcher.log.sql import DATABASE_ERRORS, Connection, query
-from dispatcher.log.store import LogReader, compress_snapshot, run_connected
-from dispatcher.log.tree.stored import seal_in_process
+from dispatcher.log.store import LogReader, run_connected
+from dispatcher.log.tree.stored import seal_batch
 from dispatcher.measures import Measures
 from dispatcher.measures.records.window import WHOLE_LOG
 from services.runtime.logs import redact_error
@@ -30,14 +28,12 @@ MAX_LAG = 10_000
 async def load_whole_measures(reader: LogReader) -> Measures:
     """Return the stored measures of the whole log, or those of an empty log if they cannot be used."""
     packed = await reader.database.fetchval(query("whole_measures"), reader.market_id)
-    with suppress(zlib.error, ValueError):
-        return Measures.from_json(zlib.decompress(packed or b"").decode())
-    return Measures(window=WHOLE_LOG)
+    return Measures.unpack(packed) or Measures(window=WHOLE_LOG)
 
 
 async def save_whole_measures(reader: LogReader, epoch: int, measures: Measures) -> None:
     """Store the measures of the whole log, unless a later epoch has begun."""
-    packed = compress_snapshot(measures.to_json().encode())
+    packed = measures.pack()
     await reader.database.execute(query("save_whole_measures"), reader.market_id, epoch, measures.sequence, packed)
 
 
@@ -54,8 +50,12 @@ async def extend_whole_measures(connection: Connection, market_id: str, epoch: i
 
 def extend_in_process(dsn: str, market_id: str, epoch: int) -> int:
     """Extend both summaries by one batch, and return the last event that they include. Runs in a separate process."""
-    seal_in_process(dsn, market_id)
-    return run_connected(dsn, lambda connection: extend_whole_measures(connection, market_id, epoch))
+
+    async def extend(connection: Connection) -> int:
+        await seal_batch(connection, market_id)
+        return await extend_whole_measures(connection, market_id, epoch)
+
+    return run_connected(dsn, extend)
 
 
 class Summaries(PeriodicTask):
