@@ -166,6 +166,7 @@ class MarketWorker:
 
     async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
         """Carry out a call with a stream of responses."""
+        self._runtime.check_not_stopping()
         payload = None
         async with aclosing(self._methods[call.method](call)) as responses:
             while True:
@@ -182,6 +183,7 @@ class MarketWorker:
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:
         """Open a courier's stream. It takes over from an earlier connection of the same courier."""
+        self._runtime.check_not_stopping()
         return Connection(self._runtime, self._host.sessions, call, outbox)
 
     async def _finish_response(self, call: Call[Any], response: Message) -> bytes:

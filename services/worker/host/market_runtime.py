@@ -174,6 +174,10 @@ class MarketRuntime:
         """Return the ids of the people whose erasure is in progress."""
         return self._eraser.people
 
+    def check_not_stopping(self) -> None:
+        """Raise MarketUnavailable if no stream may begin, because the server stops."""
+        self._readiness.check_not_stopping()
+
     def _readable_market(self) -> Market:
         self._readiness.check_readable()
         return self.market

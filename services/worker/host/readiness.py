@@ -76,6 +76,11 @@ class Readiness:
         if not self.accepting:
             raise MarketUnavailable("NOT_ACCEPTING", "the market is starting or stopping; try again")
 
+    def check_not_stopping(self) -> None:
+        """Raise MarketUnavailable once the server stops. It would wait in vain for a stream that began now."""
+        if self._draining and not self._moved:
+            raise MarketUnavailable("DRAINING", "the server is stopping; try again")
+
     def check_readable(self) -> None:
         """Raise MarketUnavailable before the first load, and StaleWriter once memory may be out of date."""
         if not self._loaded:

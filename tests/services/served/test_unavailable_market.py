@@ -71,3 +71,18 @@ async def test_a_message_that_cannot_be_applied_is_refused_once_and_can_be_sent_
     bo.cut()
     market.clock.wait(2)
     await send_again(market, bo, pickup)
+
+
+@pytest.mark.parametrize("method", ["Connect", "WatchOffers", "WatchJob"])
+async def test_a_server_that_stops_refuses_new_streams_because_it_would_wait_for_their_end(market, method) -> None:
+    bo, pickup = await accepted(market)
+    await market.host.stop()
+
+    opening = {
+        "Connect": bo.hello,
+        "WatchOffers": lambda: market.couriers.WatchOffers(courier_pb.WatchOffersRequest(courier_id="bo")).read(),
+        "WatchJob": lambda: market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=pickup.job_id)).read(),
+    }
+    with pytest.raises(grpc.aio.AioRpcError, match="the server is stopping") as refused:
+        await opening[method]()
+    assert refused.value.code() is UNAVAILABLE
