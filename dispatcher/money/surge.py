@@ -57,9 +57,13 @@ class SurgeField:
 
     def count_nearby(self, cell: int, kind: Kind, policy: policy_pb.SurgePolicy) -> tuple[float, float]:
         """Return the smoothed demand (jobs) and supply (couriers) within the policy's radius of a cell."""
-        is_near = np.isin(self.cells, find_cells_within(cell, _get_radius_m(policy)), assume_unique=True)
+        # Each job with surge calls this, and a binary search is several times faster than np.isin.
+        near_cells = find_cells_within(cell, _get_radius_m(policy))
+        columns = self.cells.searchsorted(near_cells)
+        columns = columns[columns < self.cells.searchsorted(near_cells, side="right")]
+
         row = KINDS.index(kind)
-        return int(self.demand[row, is_near].sum()) / SCALE, int(self.supply[row, is_near].sum()) / SCALE
+        return int(self.demand[row, columns].sum()) / SCALE, int(self.supply[row, columns].sum()) / SCALE
 
 
 def tick(
