@@ -267,7 +267,9 @@ def _check_and_edit(
     attributes = change.attributes if change.HasField("attributes") else None
     check_edit(state, job, change.stops, now_us, attributes, is_quoted=is_quoted, by_operator=change.by_operator)
 
-    surge = get_applied_surge(change.after) if is_quoted else None
+    # After an operator's change, a job can keep its surge only for the accepted pay. That surge prices no new trip.
+    keeps_surge = change.by_operator and change.after.surge.multiplier_percent == job.surge.multiplier_percent
+    surge = get_applied_surge(change.after) if is_quoted and not keeps_surge else None
     edit = edit_job(state, job, change.stops, visible_position, now_us, surge=surge, attributes=attributes)
     edit = edit._replace(is_minor=edit.is_minor and not change.needs_answer)
     if change.by_operator:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -83,11 +83,16 @@ def test_a_shorter_trip_never_costs_more(stage, ordered, corrected, share, multi
 
 @costly()
 @given(STAGES, METRES, st.booleans(), st.integers(-6000, 6000), st.integers(10, 6000), st.sampled_from([1.0, 2.0]))
+@example("waiting", 8000, False, 3000, 10, 1.0)
+@example("en route", 8000, False, 3000, 10, 1.0)
+@example("en route", 300, True, 0, 200, 2.0)
+@example("en route", 300, True, 0, 6000, 2.0)
 def test_an_operator_pays_for_an_edit_as_a_client_does(stage, metres, is_pickup, up, east, multiplier) -> None:
     stop_id = PICKUP_ID if is_pickup and stage in ("waiting", "en route") else DROPOFF_ID
     fare, pay = amounts(harness := at_stage(stage, metres, multiplier))
     asked = by_client(at_stage(stage, metres, multiplier), stop_id, north(up, east))
-    assert by_operator(harness, stop_id, north(up, east)) == (min(fare, asked[0]), max(pay, asked[1]))
+    accepted_pay = 0 if stage == "waiting" else pay
+    assert by_operator(harness, stop_id, north(up, east)) == (min(fare, asked[0]), max(accepted_pay, asked[1]))
 
 
 @pytest.mark.sampled
