@@ -6,7 +6,7 @@ import contextlib
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher.core.commands import Command
@@ -167,7 +167,16 @@ STEPS = st.one_of(
 )
 
 
+def can_cancel(harness: MarketHarness) -> bool:
+    """Return whether the newest job lies ahead. The market forgets one that was cancelled hours ago."""
+    return any(
+        job.job_id in queries.jobs(harness.market) and timestamp_us(job.stops[0].after) > harness.now
+        for job in jobs(harness)[-1:]
+    )
+
+
 @given(st.lists(STEPS, min_size=3, max_size=10))
+@example([("cancel", 0), ("wait", 2), ("skip", 16), ("cancel", 0)])
 @costly()
 def test_each_date_of_the_count_has_one_job_unless_its_client_skips_or_cancels_it(steps: list[tuple[str, int]]) -> None:
     harness = created("FREQ=DAILY;COUNT=6")
@@ -182,7 +191,7 @@ def test_each_date_of_the_count_has_one_job_unless_its_client_skips_or_cancels_i
                 skipped.add(value)
             elif step == "change":
                 change(harness, "FREQ=DAILY;COUNT=6", f"2023-11-15T{value:02}:{len(harness.log) % 40:02}")
-            elif step == "cancel" and jobs(harness) and timestamp_us(jobs(harness)[-1].stops[0].after) > harness.now:
+            elif step == "cancel" and can_cancel(harness):
                 cancel(harness)
                 cancelled.add(jobs(harness)[-1].job_id)
             elif step == "restart":
