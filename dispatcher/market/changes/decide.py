@@ -268,7 +268,7 @@ def _check_and_edit(
     check_edit(state, job, change.stops, now_us, attributes, is_quoted=is_quoted, by_operator=change.by_operator)
 
     # After an operator's change, a job can keep its surge only for the accepted pay. That surge prices no new trip.
-    keeps_surge = change.by_operator and change.after.surge.multiplier_percent == job.surge.multiplier_percent
+    keeps_surge = change.by_operator and 0 < job.surge.multiplier_percent == change.after.surge.multiplier_percent
     surge = get_applied_surge(change.after) if is_quoted and not keeps_surge else None
     edit = edit_job(state, job, change.stops, visible_position, now_us, surge=surge, attributes=attributes)
     edit = edit._replace(is_minor=edit.is_minor and not change.needs_answer)
