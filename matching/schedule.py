@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import lru_cache
 from itertools import accumulate, combinations_with_replacement, pairwise, permutations
-from math import comb
+from math import comb, factorial
 
 import numpy as np
 
@@ -26,6 +26,9 @@ PICK_UP_ALL_FIRST = 3
 MAX_ORDERS = 100
 # New stops go among this many first stops of a route, or at its end: the work grows with the cube of the number.
 MAX_INSERT_POSITIONS = 32
+# The hard limit of an enumeration: the number of orders times the number of stops in each. Evaluating this many takes
+# about 20 ms, and storing them 0.8 MB.
+MAX_ENUMERATED_STOPS = 100_000
 
 
 # --- Points
@@ -38,9 +41,9 @@ class Points:
     Attributes:
         accepted: This many first points are the courier's accepted stops, in order. The new jobs' stops follow.
         pickups, dropoffs (m,): The first and the last point of each new job.
-        leg_s, leg_m (P, N + 1, N): Seconds and metres to each point, from the courier (row 0) and from point n (row n +
-            1), at the courier's pace.
-        latitude, longitude (P, N + 1): The place of each row.
+        leg_keys (L,): The legs that were measured, as sorted keys. Look them up with ``find_legs``.
+        leg_s, leg_m (P, L): Seconds and metres of each leg, at the courier's pace.
+        latitude, longitude (P, N + 1): The position of the courier (column 0) and of point n (column n + 1).
         earliest_s, latest_s, due_s, ride_limit_s (P, N): As in ``Plans``.
         service_s (P, N): The time from arrival until the point is served.
         stay_s (P, N): From then to departure.
@@ -51,6 +54,7 @@ class Points:
     accepted: int
     pickups: Ints
     dropoffs: Ints
+    leg_keys: Ints
     leg_s: Floats
     leg_m: Floats
     latitude: Floats
@@ -70,11 +74,25 @@ class Points:
         """The points of the new jobs without their pickups."""
         return np.setdiff1d(np.arange(self.accepted, self.pickup_point.shape[1]), self.pickups, assume_unique=True)
 
+    def find_legs(self, orders: Ints) -> Ints:
+        """Return the column of ``leg_s`` that leads to each stop of ``orders`` (Q, n), in the same shape."""
+        return np.searchsorted(self.leg_keys, _compute_leg_keys(orders, self.pickup_point.shape[1]))
+
     def select(self, pairs: Ints | slice) -> Points:
         """Return the points of some of the pairs."""
-        shared_fields = {"accepted", "pickups", "dropoffs"}
+        shared_fields = {"accepted", "pickups", "dropoffs", "leg_keys"}
         names = [field.name for field in fields(self) if field.name not in shared_fields]
         return replace(self, **{name: getattr(self, name)[pairs] for name in names})
+
+
+def _compute_leg_keys(orders: Ints, point_count: int) -> Ints:
+    """Return the key of the leg to each stop of ``orders`` (Q, n): its origin times ``point_count``, plus the stop.
+
+    Origins are numbered like the columns of ``Points.latitude``.
+    """
+    keys = orders.copy()
+    keys[:, 1:] += (orders[:, :-1] + 1) * point_count
+    return keys
 
 
 def to_finite(values: Floats) -> Floats:
@@ -82,7 +100,7 @@ def to_finite(values: Floats) -> Floats:
     return np.where(values == np.inf, NO_ROUTE, values)
 
 
-def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: Ints) -> Points:
+def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: Ints, orders: Ints) -> Points:
     """Return the points of pairs of a courier and a set of new jobs.
 
     Args:
@@ -90,6 +108,8 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
         all_stops: The stops of all jobs.
         courier (P,): The couriers. Their plans have the same length.
         jobs (P, m): The new jobs. All rows have the same shape; see ``JobStops.shapes``.
+        orders (Q, n): The orders that will be scheduled. Only their legs and those of the order 0, 1, 2, … are
+            measured, because a long tour has millions of pairs of stops.
     """
     plans = problem.couriers.plans
     travel = problem.travel
@@ -137,14 +157,20 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
     # The courier's position comes first. Legs start there, but none ends there.
     latitude = np.concatenate([problem.couriers.latitude[courier][:, None], gather("latitude")], axis=1)
     longitude = np.concatenate([problem.couriers.longitude[courier][:, None], gather("longitude")], axis=1)
-    origins = latitude[:, :, None], longitude[:, :, None]
-    destinations = latitude[:, None, 1:], longitude[:, None, 1:]
-    leg_m, leg_s = problem.legs(courier[:, None, None], *origins, *destinations)
+
+    point_count = shape[1]
+    plain_order = np.arange(point_count)[None, :]
+    leg_keys = np.union1d(_compute_leg_keys(orders, point_count), _compute_leg_keys(plain_order, point_count))
+    origin, point = np.divmod(leg_keys, point_count)
+    origins = latitude[:, origin], longitude[:, origin]
+    destinations = latitude[:, point + 1], longitude[:, point + 1]
+    leg_m, leg_s = problem.legs(courier[:, None], *origins, *destinations)
 
     return Points(
         accepted=accepted,
         pickups=pickups,
         dropoffs=dropoffs,
+        leg_keys=leg_keys,
         leg_s=to_finite(leg_s),
         leg_m=to_finite(leg_m),
         latitude=latitude,
@@ -163,12 +189,17 @@ def gather_points(problem: Problem, all_stops: JobStops, courier: Ints, jobs: In
 
 # --- Orders
 
+Order = tuple[int, ...]
 
-@lru_cache(maxsize=256)
+
+@lru_cache(maxsize=128)
 def enumerate_orders(accepted: int, new_stops: tuple[int, ...], insertion: Insertion, frozen: int) -> Ints:
     """Return the orders in which a courier might serve their accepted and their new stops.
 
     The stops of a new job keep their order. The caller must check the order of each accepted job's stops.
+
+    The result has at most MAX_ENUMERATED_STOPS elements, or two rows. If a full enumeration would be larger, the new
+    jobs are inserted together as one tour.
 
     Args:
         accepted: The number of accepted stops.
@@ -183,44 +214,85 @@ def enumerate_orders(accepted: int, new_stops: tuple[int, ...], insertion: Inser
     new_jobs = [range(start, end) for start, end in pairwise(bounds)]
     length = bounds[-1]
     frozen = accepted if insertion is Insertion.APPEND else min(frozen, accepted)
+    max_orders = MAX_ENUMERATED_STOPS // max(length, 1)
 
+    rows = None
     may_permute = insertion is Insertion.REORDER or accepted == frozen
-    if may_permute and length - frozen <= MAX_PERMUTED_STOPS:
-        # Few stops can move, so try all their permutations.
-        tails = permutations(range(frozen, length))
-        rows = [(*range(frozen), *tail) for tail in tails if all(_keeps_order(tail, job) for job in new_jobs)]
-        if len(new_jobs) >= PICK_UP_ALL_FIRST:
-            pickups = {job.start for job in new_jobs}
-            rows = [row for row in rows if pickups.issuperset(row[accepted : accepted + len(new_jobs)])]
-    else:
-        # Insert one job after the other into each order so far.
-        rows = [tuple(range(accepted))]
-        for job in new_jobs:
-            insertions_per_row = comb(len(rows[0]) - frozen + len(job), len(job))
-            together = len(rows) * insertions_per_row > MAX_ORDERS
-            rows = [longer for row in rows for longer in _insert_job(row, job, frozen, together=together)]
+    if may_permute and length - frozen <= MAX_PERMUTED_STOPS and factorial(length - frozen) <= max_orders:
+        rows = _permute_stops(accepted, new_jobs, frozen, length)
+    elif len(new_jobs) <= PICK_UP_ALL_FIRST:
+        rows = _insert_each_job(accepted, new_jobs, frozen, max_orders)
 
+    if rows is None:
+        rows = _insert_tour(accepted, new_jobs, frozen, max_orders)
     return np.array(rows, np.int64).reshape(-1, length)
 
 
-def _keeps_order(tail: tuple[int, ...], job: range) -> bool:
+def _permute_stops(accepted: int, new_jobs: list[range], frozen: int, length: int) -> list[Order]:
+    """Return all orders of the stops behind the frozen ones."""
+    tails = permutations(range(frozen, length))
+    rows = [(*range(frozen), *tail) for tail in tails if all(_keeps_order(tail, job) for job in new_jobs)]
+    if len(new_jobs) < PICK_UP_ALL_FIRST:
+        return rows
+
+    pickups = {job.start for job in new_jobs}
+    return [row for row in rows if pickups.issuperset(row[accepted : accepted + len(new_jobs)])]
+
+
+def _keeps_order(tail: Order, job: range) -> bool:
     return all(tail.index(stop) < tail.index(stop + 1) for stop in job[:-1])
 
 
-def _insert_job(row: tuple[int, ...], job: range, frozen: int, *, together: bool) -> Iterator[tuple[int, ...]]:
-    """Yield all orders that add the stops of a job, in their order, behind the frozen stops.
+def _insert_each_job(accepted: int, new_jobs: list[range], frozen: int, max_orders: int) -> list[Order] | None:
+    """Insert one job after the other into each order so far. Return None if that gives more than ``max_orders``."""
+    rows = [tuple(range(accepted))]
+    for job in new_jobs:
+        row_length = len(rows[0])
+        groups = [job[index : index + 1] for index in range(len(job))]
+        if len(rows) * _count_insertions(row_length - frozen + 1, len(groups)) > MAX_ORDERS:
+            groups = [job[:1], job[1:]]
 
-    ``together``: only orders without other stops between the job's second stop and its last.
+        positions = _list_positions(row_length, frozen)
+        if len(rows) * _count_insertions(len(positions), len(groups)) > max_orders:
+            return None
+        rows = [longer for row in rows for longer in _insert_groups(row, groups, positions)]
+
+    return rows
+
+
+def _insert_tour(accepted: int, new_jobs: list[range], frozen: int, max_orders: int) -> list[Order]:
+    """Insert all new pickups as one group and the other new stops as another, at as many positions as the limit allows.
+
+    One more order appends the jobs one by one, for a vehicle that cannot carry them together.
     """
-    groups = [job[index : index + 1] for index in range(len(job))]
-    if together:
-        groups = [job[:1], job[1:]]
+    pickups = [job.start for job in new_jobs]
+    other_stops = [stop for job in new_jobs for stop in job[1:]]
 
-    allowed_positions = [*range(frozen, min(len(row), MAX_INSERT_POSITIONS)), len(row)]
-    for positions in combinations_with_replacement(allowed_positions, len(groups)):
+    positions = _list_positions(accepted, frozen)
+    while len(positions) > 1 and _count_insertions(len(positions), 2) >= max_orders:
+        del positions[-2]  # the end of the plan stays
+
+    rows = _insert_groups(tuple(range(accepted)), [pickups, other_stops], positions)
+    one_by_one = tuple(range(accepted + len(pickups) + len(other_stops)))
+    return list(dict.fromkeys([*rows, one_by_one]))
+
+
+def _list_positions(length: int, frozen: int) -> list[int]:
+    """Return the indices at which new stops may be inserted into an order of this length, ascending."""
+    return [*range(frozen, min(length, MAX_INSERT_POSITIONS)), length]
+
+
+def _count_insertions(position_count: int, group_count: int) -> int:
+    """Return how many orders ``_insert_groups`` yields: the number of combinations with replacement."""
+    return comb(position_count + group_count - 1, group_count)
+
+
+def _insert_groups(row: Order, groups: Sequence[Sequence[int]], positions: list[int]) -> Iterator[Order]:
+    """Yield all orders that insert groups of stops at these positions. The groups keep their order."""
+    for chosen_positions in combinations_with_replacement(positions, len(groups)):
         new_row = []
         start = 0
-        for position, group in zip(positions, groups, strict=True):
+        for position, group in zip(chosen_positions, groups, strict=True):
             new_row += [*row[start:position], *group]
             start = position
         yield (*new_row, *row[start:])
@@ -238,7 +310,7 @@ class Schedule:
             for points that the order leaves out.
         driven_s, waited_s (P, Q): The travel time and the waiting time of the whole route.
         end_s (P, Q): When the courier leaves the last point.
-        end_row (Q,): The row of that point in ``Points.leg_s``.
+        end_row (Q,): The column of that point in ``Points.latitude``.
     """
 
     arrival_s: Floats
@@ -275,10 +347,10 @@ def schedule_orders(problem: Problem, courier: Ints, points: Points, orders: Int
     waited_s = np.zeros((pair_count, order_count))
 
     every_order = np.arange(order_count)
-    leg_row = np.zeros(order_count, np.int64)
+    legs = points.find_legs(orders)
     for position in range(orders.shape[1]):
         point = orders[:, position]
-        leg_s = points.leg_s[:, leg_row, point]
+        leg_s = points.leg_s[:, legs[:, position]]
         service_s = points.service_s[:, point]
         point_arrival_s = departure_s + leg_s
         point_served_s = np.maximum(point_arrival_s + service_s, points.earliest_s[:, point])
@@ -289,10 +361,10 @@ def schedule_orders(problem: Problem, courier: Ints, points: Points, orders: Int
         served_s[:, every_order, point] = point_served_s
 
         departure_s = point_served_s + points.stay_s[:, point]
-        leg_row = point + 1
 
+    end_row = orders[:, -1] + 1 if orders.size else np.zeros(order_count, np.int64)
     return Schedule(
-        arrival_s=arrival_s, served_s=served_s, driven_s=driven_s, waited_s=waited_s, end_s=departure_s, end_row=leg_row
+        arrival_s=arrival_s, served_s=served_s, driven_s=driven_s, waited_s=waited_s, end_s=departure_s, end_row=end_row
     )
 
 

@@ -187,9 +187,10 @@ def compute_route_terms(
     plans = couriers.plans
     accepted = points.accepted
 
-    # The direct trips. Row n of the legs starts at point n - 1, which is the previous stop of the same job.
+    # The direct trips. In the order 0, 1, 2, …, each of these points follows the previous stop of the same job.
     later_points = points.after_pickups
-    direct_legs_s = points.leg_s[:, later_points, later_points]
+    plain_legs = points.find_legs(np.arange(points.due_s.shape[1])[None, :])[0]
+    direct_legs_s = points.leg_s[:, plain_legs[later_points]]
     direct_rides_s = _compute_direct_rides_s(points, later_points, direct_legs_s)[:, None, :]
     extra_trip_s = compute_extra_trip_s(problem, jobs, courier[:, None]).sum(axis=1, keepdims=True)
     deadhead_s = schedule.driven_s - unchanged.driven_s - direct_legs_s.sum(axis=1)[:, None] + extra_trip_s

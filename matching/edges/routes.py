@@ -96,7 +96,7 @@ def _choose_cheapest_order(
     problem: Problem, stops: JobStops, courier: Ints, jobs: Ints, stop_orders: Ints
 ) -> BestRoutes:
     """Return the cheapest of the orders (Q, N) for each pair."""
-    separate_points = gather_points(problem, stops, courier, jobs)
+    separate_points = gather_points(problem, stops, courier, jobs, stop_orders)
     points = separate_points
     if _is_one_visit(problem, jobs):
         points = merge_pickup_visits(separate_points)
@@ -138,13 +138,12 @@ def _choose_cheapest_order(
 def _measure_to_first_pickup(points: Points, order: Ints) -> tuple[Floats, Floats]:
     """Return the seconds and metres that the courier drives until the first new pickup, in the given order (P, N)."""
     pair = np.arange(order.shape[0])[:, None]
-    # The first leg starts at the courier, in row 0. Each other leg starts at the point before it.
-    leg_row = np.concatenate([np.zeros((order.shape[0], 1), np.int64), order[:, :-1] + 1], axis=1)
+    legs = points.find_legs(order)
     first_pickup = np.argmax(order >= points.accepted, axis=1)
     is_before_pickup = np.arange(order.shape[1]) <= first_pickup[:, None]
 
-    seconds: Floats = (points.leg_s[pair, leg_row, order] * is_before_pickup).sum(axis=1)
-    metres: Floats = (points.leg_m[pair, leg_row, order] * is_before_pickup).sum(axis=1)
+    seconds: Floats = (points.leg_s[pair, legs] * is_before_pickup).sum(axis=1)
+    metres: Floats = (points.leg_m[pair, legs] * is_before_pickup).sum(axis=1)
     return seconds, metres
 
 

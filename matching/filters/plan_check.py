@@ -36,7 +36,7 @@ def check_plan(problem: Problem, courier: int, jobs: Ints, order: Ints) -> Check
         The times, and the violations in the order of the stops. Missing stops come first.
     """
     couriers = np.array([courier])
-    points = gather_points(problem, problem.jobs.all_stops(), couriers, jobs[None, :])
+    points = gather_points(problem, problem.jobs.all_stops(), couriers, jobs[None, :], order[None, :])
     schedule = schedule_orders(problem, couriers, points, order[None, :])
     route = Routes(
         problem=problem, courier=couriers, jobs=jobs[None, :], points=points, schedule=schedule, orders=order[None, :]
@@ -55,7 +55,7 @@ def find_best_orders(problem: Problem, courier: int, jobs: Ints, orders: Ints, c
     Orders within the capacity come first, then those that break the fewest limits, have the least delay, and end first.
     """
     couriers = np.array([courier])
-    points = gather_points(problem, problem.jobs.all_stops(), couriers, jobs[None, :])
+    points = gather_points(problem, problem.jobs.all_stops(), couriers, jobs[None, :], orders)
     schedule = schedule_orders(problem, couriers, points, orders)
     routes = Routes(
         problem=problem, courier=couriers, jobs=jobs[None, :], points=points, schedule=schedule, orders=orders

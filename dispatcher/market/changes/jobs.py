@@ -472,7 +472,7 @@ def announce_pickup(state: MarketState, new_job: job_pb.Job, plan: Plan, positio
 def bars_vehicle(state: MarketState, new_job: job_pb.Job) -> bool:
     """Return whether a zone at a new stop does not allow the vehicle of the job's courier."""
     before = state.build_job_row(new_job.job_id)
-    after = state.with_job(new_job).build_job_row(new_job.job_id)
+    after = state.with_jobs(new_job).build_job_row(new_job.job_id)
     vehicle = state.columns.vehicle[state.courier_index[new_job.courier_id]]
     return bool(after.barred_vehicles & ~before.barred_vehicles & int(vehicle))
 

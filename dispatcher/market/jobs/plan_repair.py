@@ -5,7 +5,7 @@ The load of a failed stop stays in the vehicle, and a courier can make stops in 
 
 from __future__ import annotations
 
-from collections.abc import Collection
+import numpy as np
 
 from dispatcher.core.commands import PositionUpdate
 from dispatcher.core.errors import WrongState
@@ -19,7 +19,6 @@ from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
     PICKUP,
-    StopKey,
     end_stop,
     get_open_stop_keys,
     get_stop,
@@ -31,6 +30,7 @@ from dispatcher.market.rounds.offers import build_withdrawal
 from dispatcher.market.rounds.plan_checks import PlanProblem, find_withdrawal_reason, replan_offer, state_with_plan
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from geo.units import Bools
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -70,16 +70,9 @@ def keep_plan_valid(
     planned_stops = list(map(to_stop_key, courier.plan))
     position_delta = state.position_delta(courier.courier_id, position)
 
-    def get_open_stops(job_ids: Collection[str]) -> list[StopKey]:
-        job_stops = (stop for stop in planned_stops if stop.job_id in job_ids)
-        return [stop for stop in job_stops if stop.job_id != job.job_id or stop in get_open_stop_keys(job)]
-
-    def build_problem(job_ids: Collection[str]) -> PlanProblem:
-        return PlanProblem.for_held_job(state, job, get_open_stops(job_ids), position_delta, now_us)
-
-    remaining_ids = list(courier.job_ids)
-    stops = get_open_stops(courier.job_ids)
-    current_problem = build_problem(courier.job_ids)
+    remaining_ids = set(courier.job_ids)
+    stops = [stop for stop in planned_stops if stop.job_id != job.job_id or stop in get_open_stop_keys(job)]
+    current_problem = PlanProblem.for_held_job(state, job, stops, position_delta, now_us)
     if not failed:
         old_problem = PlanProblem.for_held_job(state, old_job, planned_stops, position_delta, now_us)
         if _loads_too_much(old_problem, current_problem):
@@ -89,13 +82,7 @@ def keep_plan_valid(
         # Prefer another order, if that breaks no promise. Otherwise jobs with an earlier pickup get the room first.
         plan = find_changed_plan(state, old_job, job, position_delta, now_us)
         if plan.violations:
-            waiting_ids = [stop.job_id for stop in stops if stop.purpose == PICKUP]
-            remaining_ids = [job_id for job_id in remaining_ids if job_id not in waiting_ids]
-            min_overload = build_problem(remaining_ids).plan().overload
-            for job_id in waiting_ids:
-                if build_problem([*remaining_ids, job_id]).plan().overload <= min_overload:
-                    remaining_ids.append(job_id)
-
+            remaining_ids -= _find_jobs_without_room(current_problem)
             reduced_state = state_with_plan(
                 state, old_job, (stop for stop in planned_stops if stop.job_id in remaining_ids)
             )
@@ -126,6 +113,31 @@ def _copy_after_stop(old_job: job_pb.Job, stop_id: int, now_us: int, *, failed: 
             end_stop(job, job.stops[FIRST], timestamp(now_us))
         end_stop(job, get_stop(job, stop_id), timestamp(now_us), failed=failed)
     return job
+
+
+def _find_jobs_without_room(problem: PlanProblem) -> set[str]:
+    """Return the jobs, not picked up yet, that would add to the vehicle's overload. Earlier pickups get room first."""
+    couriers = problem.problem.couriers
+    capacity = couriers.capabilities.loads()[0]
+    job_ids = np.array([stop.job_id for stop in problem.stops])
+
+    def compute_overload(is_kept: Bools) -> int:
+        changes = couriers.plans.load[is_kept]
+        loads = changes.cumsum(axis=0) - changes.sum(axis=0)  # the vehicle is empty at the end
+        return int((loads - capacity).max(axis=0, initial=0).sum())
+
+    waiting_ids = [stop.job_id for stop in problem.stops if stop.purpose == PICKUP]
+    is_kept = ~np.isin(job_ids, waiting_ids)
+    min_overload = compute_overload(is_kept)
+
+    left_out = set()
+    for job_id in waiting_ids:
+        with_this_job = is_kept | (job_ids == job_id)
+        if compute_overload(with_this_job) <= min_overload:
+            is_kept = with_this_job
+        else:
+            left_out.add(job_id)
+    return left_out
 
 
 def _release_for_capacity(job: job_pb.Job, drafts: Drafts) -> None:

@@ -7,7 +7,6 @@ courier, the rest of the trip is checked, priced and offered like a job of its o
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from functools import reduce
 
 from dispatcher.core import commands
 from dispatcher.core.errors import InvalidField, WrongState
@@ -214,7 +213,7 @@ def _take_load(
 
     if state.phones is not None:
         # The operator's word is the evidence that the trip was driven up to the handover.
-        trail = JobTrail(state.with_job(new_job), new_job, Odometer(state, job.courier_id, now_us), now_us)
+        trail = JobTrail(state.with_jobs(new_job), new_job, Odometer(state, job.courier_id, now_us), now_us)
         trail.record.Clear()
         trail.vouch(find_last_handover(new_job), now_us)
         body.evidence.CopyFrom(trail.record)
@@ -230,7 +229,7 @@ def _give_jobs(
 ) -> None:
     """Give jobs, or what is left of them, to the next courier in one offer. ``route`` is their order so far."""
     assignment = request.assignment
-    new_state = reduce(MarketState.with_job, jobs, state)
+    new_state = state.with_jobs(*jobs)
     plan = build_checked_plan(new_state, jobs, assignment, context, route)
     planned_job_ids = [stop.job_id for stop in plan.stops]
     jobs = sorted(jobs, key=lambda job: planned_job_ids.index(job.job_id))

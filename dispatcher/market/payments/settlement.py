@@ -220,7 +220,7 @@ def _settle_job(
     if isinstance(body, events_pb.JobFailed) and body.HasField("pay"):  # dropped follow-ups need no evidence
         job = with_route(job, get_route(job)[: count_passed_stops(job)])
         count_follow_up(job.follow_up, job, body.fare, body.pay)
-        state = state.with_job(job)
+        state = state.with_jobs(job)
 
     # After lost contact, the market has waited for the phone. That time does not make the job a long one.
     is_lost = isinstance(body, events_pb.JobFailed) and body.by == job_pb.ACTOR_RULE

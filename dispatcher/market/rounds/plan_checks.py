@@ -32,12 +32,14 @@ from matching.filters.checks import Violation
 from matching.filters.plan_check import check_plan, find_best_orders
 from matching.filters.registry import Capacity, Promise, Reserved, Zone
 from matching.problem import Insertion, Problem
-from matching.schedule import PICK_UP_ALL_FIRST, enumerate_orders
+from matching.schedule import enumerate_orders
 
 # Nobody can override these constraints, because people or goods would not fit into the vehicle.
 CAPACITY = frozenset(constraint.name for constraint in Capacity.constraints)
 # The maximum number of stop orders that get a full check.
 MAX_CHECKED_ORDERS = 20
+# Fewer orders of a long tour get one, so that they have at most this many stops together.
+MAX_CHECKED_STOPS = 2_000
 # An offer survives a delay of this many seconds, besides the time to answer it.
 GRACE_S = 120
 
@@ -176,10 +178,9 @@ class PlanProblem:
                 return preferred_plan
             plans.append(preferred_plan)
 
-        if len(other_orders) > MAX_CHECKED_ORDERS:
-            other_orders = find_best_orders(
-                self.problem, 0, np.arange(len(self.new_counts)), other_orders, MAX_CHECKED_ORDERS
-            )
+        max_orders = min(max(MAX_CHECKED_STOPS // len(self.stops), 1), MAX_CHECKED_ORDERS)
+        if len(other_orders) > max_orders:
+            other_orders = find_best_orders(self.problem, 0, np.arange(len(self.new_counts)), other_orders, max_orders)
         plans += [self.plan(order, judge) for order in other_orders]
 
         def rank(plan: Plan) -> tuple[float, int, int, int]:
@@ -205,7 +206,7 @@ def state_with_plan(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey
     courier.plan.extend(map(to_plan_stop, stops))
     courier.job_ids[:] = dict.fromkeys(stop.job_id for stop in courier.plan)
 
-    view = state.with_job(job)
+    view = state.with_jobs(job)
     view.couriers = {courier.courier_id: courier}
     view.columns = copy(state.columns)
     view.columns.plans = {}
@@ -233,9 +234,6 @@ def plan_with_job(
 
 def _list_orders(state: MarketState, courier: courier_pb.Courier, problem: PlanProblem) -> Ints:
     """Return the orders to try. New stops come between accepted ones if the policy or the courier allows it."""
-    if len(problem.new_counts) > PICK_UP_ALL_FIRST:  # a tour has too many orders
-        return problem.tour_order()[None, :]
-
     appends = problem.problem.sharing.insertion is Insertion.APPEND and not courier.may_reorder
     insertion = Insertion.APPEND if appends else Insertion.INSERT
     return enumerate_orders(
@@ -264,7 +262,8 @@ def replan_offer(state: MarketState, offer: offer_pb.Offer, positions: PositionD
 
     keys = {key[:2]: key for key in problem.stops}  # by job id and stop id
     offered_us = {keys.get((stop.job_id, stop.stop_id)): timestamp_us(stop.expected_time) for stop in offer.plan}
-    preferred_order = np.array([problem.stops.index(stop) for stop in offered_us if stop], np.int64)
+    point_by_stop = {stop: point for point, stop in enumerate(problem.stops)}
+    preferred_order = np.array([point_by_stop[stop] for stop in offered_us if stop], np.int64)
 
     grace_s = GRACE_S + (now_us - timestamp_us(offer.make_time)) / SECOND
     has_new_zones = state.zones_sequence > (offer.round_sequence or state.jobs[job_ids[0]].sequence)

@@ -276,7 +276,7 @@ def _place(state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec
 
     job.series_id = series.series_id
     if series.HasField("pin") and job.state == lifecycle.SCHEDULED:
-        pin_series_job(state.with_job(job), job, series.pin, drafts)
+        pin_series_job(state.with_jobs(job), job, series.pin, drafts)
     return job_id, ""
 
 

@@ -370,14 +370,15 @@ class MarketState:
         if job.state == lifecycle.SCHEDULED:
             self.scheduled[job.job_id] = due_pickup_us(job)
 
-    def with_job(self, job: job_pb.Job) -> MarketState:
-        """Return a view of the state with another record of a job, for a rule that tries out a change."""
+    def with_jobs(self, *jobs: job_pb.Job) -> MarketState:
+        """Return a view of the state with other records of some jobs, for a rule that tries out a change."""
         view = copy(self)
         for name in ("jobs", "visits", "patience", "scheduled"):
             setattr(view, name, ChainMap({}, getattr(self, name)))
 
-        view.jobs[job.job_id] = job
-        view.read_stops(job)
+        for job in jobs:
+            view.jobs[job.job_id] = job
+            view.read_stops(job)
         return view
 
     def visit(self, stop: StopKey | job_pb.PlanStop) -> Visit:

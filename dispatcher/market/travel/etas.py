@@ -8,6 +8,7 @@ and ``stop_times``).
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import cache
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
@@ -121,12 +122,16 @@ def fill_accepted_times(
 ) -> None:
     """Add the times to announce to the clients of an offer that is accepted now, in the order of its jobs."""
     courier = state.couriers[offer.courier_id]
-    stops = _list_open_stops(state, offer, answer.job_ids)
+    stops = _list_open_stops(state, offer, set(answer.job_ids))
     here = state.columns.last_point(state.courier_index[offer.courier_id])
+
+    @cache  # the clients of a tour see the same few positions
+    def compute_times_from(point: Point) -> dict[StopKey, int]:
+        return _compute_plan_times(state, courier, stops, point, now_us)
 
     for job_id in answer.job_ids:
         position = disclose_position(state, offer.courier_id, job_id, here, is_next=stops[0].key.job_id == job_id)
-        plan_times = _compute_plan_times(state, courier, stops, position.point, now_us)
+        plan_times = compute_times_from(position.point)
 
         pickup = state.visits[job_id][FIRST].key
         dropoff = state.visits[job_id][LAST].key

@@ -83,7 +83,7 @@ def order_costs(problem: Problem, courier: int, job: int, rows: list[tuple[int, 
     who = np.array([courier])
     jobs = np.array([[job]])
     old = int(problem.couriers.plans.lengths[courier])
-    points = gather_points(problem, problem.jobs.all_stops(), who, jobs)
+    points = gather_points(problem, problem.jobs.all_stops(), who, jobs, np.array(rows))
     schedule, unchanged = (schedule_orders(problem, who, points, np.array(some)) for some in (rows, [range(old)]))
     costs: list[int] = compute_route_terms(problem, who, jobs, points, schedule, unchanged)[0].sum(axis=-1).tolist()
     return costs
