@@ -1,4 +1,4 @@
-"""A data directory of version 0.3.0 keeps working. An older database is refused, and left as it is."""
+"""Data directories of released versions keep working. An older database is refused, and left as it is."""
 
 from __future__ import annotations
 
@@ -7,10 +7,13 @@ import shutil
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from dataclasses import dataclass
+from operator import attrgetter
 from pathlib import Path
+from typing import Any
 
 import asyncpg
 import pytest
+from google.protobuf import symbol_database
 from google.protobuf.json_format import Parse, ParseDict
 
 from dispatcher.core.errors import OlderDatabase
@@ -21,13 +24,14 @@ from dispatcher.log.tree.leaves import LogTree
 from dispatcher.log.tree.merkle import check_consistency
 from dispatcher.log.tree.receipts import check_receipt
 from dispatcher.money.ledger_check import check_ledger
-from gig.client import AsyncCourierClient, AsyncOperatorClient, Server
+from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Server
 from gig.v1.courier_service_pb2 import ReportLocationsRequest
 from gig.v1.events_pb2 import Event
-from gig.v1.job_pb2 import JobState
+from gig.v1.job_pb2 import JobMoney, JobState
 from gig.v1.log_service_pb2 import GetCheckpointRequest, GetReceiptRequest, Receipt
 from gig.v1.months_pb2 import GetTimesheetRequest, GetTimesheetResponse
 from gig.v1.offer_pb2 import Offer
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
 from gig.v1.pay_service_pb2 import GetStatementRequest
 from gig.v1.rating_service_pb2 import ListRatingsRequest
 from gig.v1.types_pb2 import PriceLineKind
@@ -38,12 +42,12 @@ from tests.support.clients import next_of
 from tests.support.kit import THERE, MarketHarness
 from tests.support.logs import violations
 from tests.support.market.scheduling import confirm, until_pickup
-from tests.support.versions import V0_3_0, load_dump
+from tests.support.versions import V0_3_0, V0_4_0, load_dump
 from tests.system.in_process import NO_LIMITS, ServerTask, new_database
 
-EXPECTED = json.loads((V0_3_0 / "expected.json").read_text())
-JOB_IDS = EXPECTED["job_ids"]
-RECEIPT = Parse((V0_3_0 / "receipt.json").read_text(), Receipt())
+VERSIONS = {"0.3.0": V0_3_0, "0.4.0": V0_4_0}
+every_version = pytest.mark.parametrize("version", VERSIONS)
+every_source = pytest.mark.parametrize("source", ["snapshot", "events alone"])
 
 COLUMNS = """
 SELECT table_name, column_name, udt_name, is_nullable, column_default FROM information_schema.columns
@@ -54,11 +58,12 @@ INDEXES = "SELECT indexdef FROM pg_indexes WHERE schemaname = 'public' ORDER BY 
 
 @dataclass
 class Directory:
-    """The recorded files and database."""
+    """The recorded files and database, and what the server that wrote them reported."""
 
     path: Path
     dsn: str
     connection: asyncpg.Connection
+    expected: dict[str, Any]
 
     def server(self) -> ServerTask:
         return ServerTask(self.path, database_url=self.dsn, **NO_LIMITS)
@@ -69,18 +74,38 @@ class Directory:
     def operator(self, server: ServerTask) -> AsyncOperatorClient:
         return AsyncOperatorClient(Server(server.target), "olu", self.token("operator", "olu"))
 
+    def courier(self, server: ServerTask, courier_id: str) -> AsyncCourierClient:
+        return AsyncCourierClient(Server(server.target), courier_id, self.token("courier", courier_id))
+
+    def rider(self, server: ServerTask) -> AsyncRiderClient:
+        return AsyncRiderClient(Server(server.target), "ann", self.token("client", "ann"))
+
     async def events(self) -> list[Event]:
         return [event async for event in LogReader(self.connection, "main").read()]
 
 
 @pytest.fixture
-async def directory(postgres: EmbeddedPostgres, tmp_path: Path) -> AsyncIterator[Directory]:
-    shutil.unpack_archive(V0_3_0 / "files.zip", tmp_path)
+def source() -> str:
+    """Return what the server recovers from, unless a test has this parameter."""
+    return "snapshot"
+
+
+@pytest.fixture
+async def directory(postgres: EmbeddedPostgres, tmp_path: Path, version: str, source: str) -> AsyncIterator[Directory]:
+    recorded = VERSIONS[version]
+    expected = json.loads((recorded / "expected.json").read_bytes())
+    shutil.unpack_archive(recorded / "files.zip", tmp_path)
     dsn = await new_database(postgres)
     connection = await asyncpg.connect(dsn)
-    await load_dump(connection, V0_3_0 / "database.sql.gz")
+    await load_dump(connection, recorded / "database.sql.gz")
 
-    yield Directory(tmp_path, dsn, connection)
+    assert 0 < await connection.fetchval("SELECT max(sequence) FROM snapshot") < expected["events"]
+    if source == "events alone":
+        async with await open_pool(dsn, size=1) as pool:
+            await pool.execute("DELETE FROM snapshot")
+            await pool.execute(query("reset_tables"), "main")
+
+    yield Directory(tmp_path, dsn, connection, expected)
     await connection.close()
 
 
@@ -89,50 +114,131 @@ async def read_statement(operator: AsyncOperatorClient, worker_id: str) -> list[
     return [f"{PriceLineKind.Name(line.kind)} {line.minor_units}" for line in statement.lines]
 
 
-@pytest.mark.parametrize("source", ["snapshot", "events alone"])
-async def test_jobs_money_ratings_wages_and_the_reservation_carry_over(directory: Directory, source: str) -> None:
-    assert 0 < await directory.connection.fetchval("SELECT max(sequence) FROM snapshot") < EXPECTED["events"]
-    if source == "events alone":
-        async with await open_pool(directory.dsn, size=1) as pool:
-            await pool.execute("DELETE FROM snapshot")
-            await pool.execute(query("reset_tables"), "main")
+async def read_stars(operator: AsyncOperatorClient, person_id: str) -> list[int]:
+    response = await operator.call(ListRatingsRequest(person_id=person_id))
+    return [rating.stars for rating in response.ratings]
 
+
+async def complete_the_ride(directory: Directory, operator: AsyncOperatorClient, cy: AsyncCourierClient) -> None:
+    await cy.call(ReportLocationsRequest(locations={"latitudes": [THERE[0]], "longitudes": [THERE[1]]}))
+    await cy.complete(directory.expected["job_ids"]["in progress"])
+    await cy.flush()
+    assert await read_statement(operator, "cy") == directory.expected["statement_after_completion"]
+
+
+@every_version
+@every_source
+async def test_jobs_money_and_ratings_carry_over(directory: Directory) -> None:
+    expected = directory.expected
     async with directory.server() as server, directory.operator(server) as operator:
-        for name, job_id in JOB_IDS.items():
+        for name, job_id in expected["job_ids"].items():
             job = await operator.job(job_id)
-            assert {"state": JobState.Name(job.state), "fare": job.fare.total.minor_units} == EXPECTED["jobs"][name]
+            assert {"state": JobState.Name(job.state), "fare": job.fare.total.minor_units} == expected["jobs"][name]
 
-        for worker_id, lines in EXPECTED["statements"].items():
+        for worker_id, lines in expected["statements"].items():
             assert await read_statement(operator, worker_id) == lines
 
-        for person_id, stars in EXPECTED["ratings"].items():
-            response = await operator.call(ListRatingsRequest(person_id=person_id))
-            assert [rating.stars for rating in response.ratings] == stars
-
-        timesheet = await operator.call(GetTimesheetRequest(courier_id="wes", month="2100-01"))
-        timesheet.rows[0].ClearField("sequence")  # version 0.3.0 did not report it
-        assert timesheet == ParseDict(EXPECTED["timesheet"], GetTimesheetResponse())
-
-        rae = await operator.courier("rae")
-        assert [job.job_id for job in rae.reserved_jobs] == [JOB_IDS["reserved"]]
+        for person_id, stars in expected["ratings"].items():
+            assert await read_stars(operator, person_id) == stars
 
     events = await directory.events()
     ledger, _ = check_ledger(events)
-    assert {"workers": ledger.workers, "accounts": ledger.accounts} == EXPECTED["ledger"]
+    assert {"workers": ledger.workers, "accounts": ledger.accounts} == expected["ledger"]
     assert violations(events) == []
 
 
-async def test_the_receipt_holds_and_no_sealed_field_changes(directory: Directory) -> None:
-    old, lines = check_receipt(RECEIPT)
-    assert sum(line.minor_units for line in lines) == EXPECTED["ledger"]["workers"]["bo"]
+@pytest.mark.parametrize("version", ["0.3.0"])
+@every_source
+async def test_wages_and_the_reservation_carry_over(directory: Directory) -> None:
+    async with directory.server() as server, directory.operator(server) as operator:
+        timesheet = await operator.call(GetTimesheetRequest(courier_id="wes", month="2100-01"))
+        timesheet.rows[0].ClearField("sequence")  # version 0.3.0 did not report it
+        assert timesheet == ParseDict(directory.expected["timesheet"], GetTimesheetResponse())
+
+        rae = await operator.courier("rae")
+        assert [job.job_id for job in rae.reserved_jobs] == [directory.expected["job_ids"]["reserved"]]
+
+
+@pytest.mark.parametrize("version", ["0.4.0"])
+@every_source
+async def test_a_retried_request_returns_its_first_response(directory: Directory) -> None:
+    async with (
+        directory.server() as server,
+        directory.operator(server) as operator,
+        directory.rider(server) as ann,
+        directory.courier(server, "bo") as bo,
+    ):
+        for call in directory.expected["retries"]:
+            request = ParseDict(call["request"], symbol_database.Default().GetSymbol(call["type"])())
+            response = await {"olu": operator, "ann": ann, "bo": bo}[call["person_id"]].call(request)
+            assert response == ParseDict(call["response"], type(response)())
+
+        for name, job_id in directory.expected["job_ids"].items():
+            assert (await operator.job(job_id)).money == ParseDict(directory.expected["money"][name], JobMoney())
+
+
+@pytest.mark.parametrize("version", ["0.4.0"])
+@every_source
+async def test_a_hidden_rating_is_revealed_when_the_other_side_rates(directory: Directory) -> None:
+    job_ids = directory.expected["job_ids"]
+    async with (
+        directory.server() as server,
+        directory.operator(server) as operator,
+        directory.rider(server) as ann,
+        directory.courier(server, "bo") as bo,
+    ):
+        assert (await read_stars(operator, "ann"), await read_stars(operator, "bo")) == ([4], [5])
+
+        await bo.rate(job_ids["rated by the client"], 5)
+        assert (await read_stars(operator, "ann"), await read_stars(operator, "bo")) == ([5, 4], [3, 5])
+
+        await ann.rate(job_ids["rated by the courier"], 4)
+        assert (await read_stars(operator, "ann"), await read_stars(operator, "bo")) == ([2, 5, 4], [4, 3, 5])
+
+    events = await directory.events()
+    hidden = [event.rating_hidden.rating for event in events if event.HasField("rating_hidden")]
+    revealed = [event.job_rated.rating for event in events if event.job_rated.rating.HasField("release_time")]
+    given = attrgetter("job_id", "rater", "rater_id", "rated_id", "stars", "tags", "comment", "rate_time")
+    assert list(map(given, revealed)) == list(map(given, hidden))
+    assert revealed[1].comment == "The box was dented. Très gentil."
+    assert violations(events) == []
+
+
+@pytest.mark.parametrize("version", ["0.4.0"])
+@every_source
+async def test_the_hold_can_be_released_and_the_ride_finished(directory: Directory) -> None:
+    hold = directory.expected["hold"]
+    async with (
+        directory.server() as server,
+        directory.operator(server) as operator,
+        directory.courier(server, "cy") as cy,
+    ):
+        await complete_the_ride(directory, operator, cy)
+
+        release = {"outcome": "REVIEW_OUTCOME_OVERTURNED", "reason": "The client confirms the toll."}
+        await operator.call(ClaimReviewRequest(review_id=hold["review_id"]))
+        await operator.call(DecideReviewRequest(review_id=hold["review_id"], **release))
+        assert await read_statement(operator, "di") == hold["statement_after_release"]
+
+    events = await directory.events()
+    ledger, _ = check_ledger(events)
+    assert (ledger.workers["cy"], ledger.workers["di"]) == (577, 577 + 690)
+    assert violations(events) == []
+
+
+@every_version
+async def test_the_receipt_holds_and_no_sealed_field_changes(directory: Directory, version: str) -> None:
+    recorded = Parse((VERSIONS[version] / "receipt.json").read_bytes(), Receipt())
+    old, lines = check_receipt(recorded)
+    assert sum(line.minor_units for line in lines) == directory.expected["ledger"]["workers"]["bo"]
 
     async with directory.server() as server, directory.operator(server) as operator:
         receipt = (await operator.call(GetReceiptRequest(worker_id="bo"))).receipt
         response = await operator.call(GetCheckpointRequest(known_size=old.size))
 
     assert check_receipt(receipt)[1] == lines
-    new = open_checkpoint(response.checkpoint, RECEIPT.verifier_key)
-    assert new.size > EXPECTED["events"]
+    new = open_checkpoint(response.checkpoint, recorded.verifier_key)
+    assert new.size > directory.expected["events"]
     check_consistency(old.size, old.root, new.size, new.root, response.consistency)
 
     # The server continues its stored hashes. The upgraded events must give the same ones.
@@ -142,27 +248,26 @@ async def test_the_receipt_holds_and_no_sealed_field_changes(directory: Director
     assert tree.root == new.root
 
 
+@pytest.mark.parametrize("version", ["0.3.0"])
 async def test_the_open_jobs_can_be_finished(directory: Directory) -> None:
+    job_ids = directory.expected["job_ids"]
     async with (
         directory.server() as server,
         directory.operator(server) as operator,
-        AsyncCourierClient(Server(server.target), "cy", directory.token("courier", "cy")) as cy,
+        directory.courier(server, "cy") as cy,
         aclosing(cy.events()) as updates,
     ):
-        await cy.call(ReportLocationsRequest(locations={"latitudes": [THERE[0]], "longitudes": [THERE[1]]}))
-        await cy.complete(JOB_IDS["in progress"])
-        await cy.flush()
-        assert await read_statement(operator, "cy") == EXPECTED["statement_after_completion"]
+        await complete_the_ride(directory, operator, cy)
 
         await cy.accept(await next_of(updates, Offer))
-        await cy.pick_up(JOB_IDS["queued"])
-        await cy.complete(JOB_IDS["queued"])
+        await cy.pick_up(job_ids["queued"])
+        await cy.complete(job_ids["queued"])
         await cy.go_offline()
         await cy.flush()
 
     # The reserved job is hours away, so it needs a clock that the test moves.
     market = MarketHarness.after(await directory.events())
-    reserved = JOB_IDS["reserved"]
+    reserved = job_ids["reserved"]
     until_pickup(market, 3000, reserved)
     market.online("rae")
     confirm(market, "rae", reserved)
@@ -171,10 +276,11 @@ async def test_the_open_jobs_can_be_finished(directory: Directory) -> None:
     market.progress("COMPLETED", reserved, "rae")
 
     completed = {event.job_completed.job_id for event in market.log if event.HasField("job_completed")}
-    assert completed == set(JOB_IDS.values())
+    assert completed == set(job_ids.values())
     assert violations(market.log) == []
 
 
+@every_version
 async def test_it_gets_the_schema_of_a_new_database(directory: Directory, postgres: EmbeddedPostgres) -> None:
     schemas = []
     for dsn in (directory.dsn, await new_database(postgres)):
@@ -183,6 +289,7 @@ async def test_it_gets_the_schema_of_a_new_database(directory: Directory, postgr
     assert schemas[0] == schemas[1]
 
 
+@pytest.mark.parametrize("version", ["0.3.0"])
 @pytest.mark.parametrize(
     ("aging", "subject"),
     [
