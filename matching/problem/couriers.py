@@ -72,7 +72,7 @@ class Plans:
             is_pickup=np.zeros(0, bool),
             service_s=floats,
             load=np.zeros((0, AMOUNTS), np.int64),
-            aboard=np.zeros((couriers, AMOUNTS), np.int64),
+            aboard=np.broadcast_to(np.int64(0), (couriers, AMOUNTS)),  # takes no memory in the cache
             reorder=np.zeros(couriers, bool),
         )
 

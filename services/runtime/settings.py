@@ -499,7 +499,8 @@ class Settings(BaseSettings):
     snapshot_every: Annotated[int, Unit("events")] = Field(
         SNAPSHOT_EVERY,
         ge=100,
-        description="Events between two snapshots. A restart replays at most about twice as many.",
+        description="Minimum number of events between two snapshots. A large market waits longer, so that snapshots"
+        " use about a tenth of a core at most.",
     )
     long_wait_seconds: Seconds = Field(
         300, description="Jobs that wait longer for a courier are in the list of what needs attention."

@@ -34,6 +34,7 @@ _TIME_US = attrgetter("time_us")
 _SECOND_ITEM = itemgetter(1)
 _WITH_ODOMETER = get_bodies_with("odometer")
 _WITH_EVIDENCE = frozenset({"job_picked_up", "stop_reported", "job_handed_over"})
+_JOB_ENDINGS = frozenset({"job_completed", "job_failed", "job_cancelled"})
 
 
 def apply(state: MarketState, event: Event) -> None:
@@ -53,7 +54,9 @@ def apply(state: MarketState, event: Event) -> None:
     if event.HasField("request"):
         request = event.request
         if request.call_key:
-            state.requests[request.call_key] = LoggedRequest(request, state.time_us, sequence)
+            state.requests[request.call_key] = LoggedRequest(
+                request.digest, request.subject_id, state.time_us, sequence
+            )
 
     # Apply the odometer reading first, because it needs ``unchecked_metres``, which the end of a job resets.
     if body in _WITH_ODOMETER:
@@ -75,6 +78,10 @@ def apply(state: MarketState, event: Event) -> None:
         step = getattr(event, body)
         if step.HasField("evidence"):
             state.evidence[step.job_id] = copy_message(step.evidence)
+
+    if body in _JOB_ENDINGS:  # a copy frees what the job's life has overwritten
+        job_id = getattr(event, body).job_id
+        state.jobs[job_id] = copy_message(state.jobs[job_id])
 
     if state.time_us > state.forget_us:
         _drop_old_records(state)

@@ -205,7 +205,7 @@ class Market:
             return None
 
         earlier = self.state.find_earlier_request(request_key)
-        return None if earlier is None else earlier.request.subject_id
+        return None if earlier is None else earlier.subject_id
 
     def get_request_sequence(self, request_key: RequestKey) -> int:
         """Return the sequence of the event that carries this key. Raise NotFound before the call is applied."""

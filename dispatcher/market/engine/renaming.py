@@ -128,7 +128,6 @@ def _iter_messages_about(state: MarketState, person_id: str, touched: TouchedRec
     """Yield the messages in the state that may name the person."""
     for records, ids in (
         (state.jobs, touched.jobs),
-        (state.hidden_ratings, touched.jobs),
         (state.offers, touched.offers),
         (state.reservation_offers, touched.offers),
         (state.reviews, touched.reviews),
@@ -160,6 +159,10 @@ def _iter_messages_about(state: MarketState, person_id: str, touched: TouchedRec
 def _rename_in_other_records(state: MarketState, erased: Erased, touched: TouchedRecords) -> None:
     """Rename the person in the records that are not protobuf messages."""
     person_id = erased.person_id
+    for job_id in _filter_existing_ids(touched.jobs, state.hidden_ratings):
+        hidden = events_pb.RatingHidden.FromString(state.hidden_ratings[job_id])
+        state.hidden_ratings[job_id] = redact_record(hidden, erased).SerializeToString()
+
     for review_id in touched.reviews & state.parties.keys():
         state.parties[review_id] = tuple(sorted(map(erased.rename, state.parties[review_id])))
 
@@ -238,4 +241,4 @@ def _rewrite_requests(state: MarketState, touched: TouchedRecords) -> None:
             state.requests[key] = record
         else:
             request = events_pb.Request.FromString(rewritten.body)
-            state.requests[request.call_key] = record._replace(request=request)
+            state.requests[request.call_key] = record._replace(digest=request.digest, subject_id=request.subject_id)

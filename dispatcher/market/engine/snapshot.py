@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Iterable
 
 from dispatcher.core.medians import Recent
-from dispatcher.core.messages import copy_message
+from dispatcher.core.messages import Record, copy_message
 from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.market.couriers import snapshot as couriers
 from dispatcher.market.job_model import lifecycle
@@ -28,6 +29,7 @@ from dispatcher.money.accounts import get_open_accounts
 from dispatcher.money.surge import restore_field
 from geo.zones.geojson import zones_from_log
 from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
 # --- Save
@@ -117,8 +119,9 @@ def _save_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
                 unconfirmed=exclusion.unconfirmed,
             )
 
-    for row in state.requests.values():
-        saved.requests.add(request=row.request, time=timestamp(row.time_us), sequence=row.sequence)
+    for call_key, row in state.requests.items():
+        request = events_pb.Request(digest=row.digest, subject_id=row.subject_id, call_key=call_key)
+        saved.requests.add(request=request, time=timestamp(row.time_us), sequence=row.sequence)
 
 
 def _save_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
@@ -152,9 +155,10 @@ def _save_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> Non
 
 
 def _save_people(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
-    saved.ratings_of_couriers.CopyFrom(reviews.save_book(state.ratings_of_couriers))
-    saved.ratings_of_clients.CopyFrom(reviews.save_book(state.ratings_of_clients))
-    saved.hidden_ratings.extend(state.hidden_ratings.values())
+    reviews.save_book(state.ratings_of_couriers, saved.ratings_of_couriers)
+    reviews.save_book(state.ratings_of_clients, saved.ratings_of_clients)
+    for serialized in state.hidden_ratings.values():
+        saved.hidden_ratings.add().MergeFromString(serialized)
     saved.rated.extend(reviews.save_given_ratings(state.rated))
     saved.accounts.extend(
         reviews.save_account(person_id, state.accounts[person_id]) for person_id in sorted(state.accounts)
@@ -211,7 +215,7 @@ def _save_learned(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None
 
 
 def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
-    """Return the saved state."""
+    """Return the saved state. Its records are copies, because one shared record keeps all of ``saved`` alive."""
     delays = saved.delays
     state = MarketState(
         roads_digest=saved.roads_digest,
@@ -219,9 +223,9 @@ def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
         secret=saved.secret,
         sequence=saved.sequence,
         time_us=timestamp_us(saved.time),
-        policy=saved.policy,
-        earlier_policies=list(saved.earlier_policies),
-        past_wages=list(saved.past_wages),
+        policy=copy_message(saved.policy),
+        earlier_policies=_copy_all(saved.earlier_policies),
+        past_wages=_copy_all(saved.past_wages),
         time_zone_rules=saved.time_zone_rules,
         delays=StopDelays(
             legs=list(delays.legs),
@@ -232,15 +236,15 @@ def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
         zones=zones_from_log(saved.zones_geojson),
         zones_geojson=saved.zones_geojson,
         zones_sequence=saved.zones_sequence,
-        announced=saved.announced if saved.HasField("announced") else None,
+        announced=copy_message(saved.announced) if saved.HasField("announced") else None,
         surge=restore_field(saved.surge, timestamp_us(saved.surge_time), saved.surge_sequence),
-        pauses={pause.zone: pause for pause in saved.pauses},
+        pauses={pause.zone: pause for pause in _copy_all(saved.pauses)},
         demand=DemandHistory.restore(saved.demand),
         arrivals=Arrivals.restore(saved.arrivals),
-        access=Access.restore(saved.access),
-        profiles={profile.person_id: profile for profile in saved.profiles},
+        access=Access.restore(copy_message(saved.access)),
+        profiles={profile.person_id: profile for profile in _copy_all(saved.profiles)},
         last_job_number=saved.last_job_number,
-        series=SeriesBook.from_records(saved.series),
+        series=SeriesBook.from_records(_copy_all(saved.series)),
         departed={row.courier_number: row.cell for row in saved.departed},
     )
     state.renew_travel()
@@ -256,6 +260,10 @@ def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
     return state
 
 
+def _copy_all(records: Iterable[Record]) -> list[Record]:
+    return [copy_message(record) for record in records]
+
+
 def _restore_learned(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
     for row in saved.learned_groups:
         recent = Recent(tuple(row.seconds), tuple(row.bounds), timestamp_us(row.time))
@@ -263,14 +271,14 @@ def _restore_learned(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> N
 
 
 def _restore_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
-    state.jobs = {job.job_id: job for job in saved.jobs}
+    state.jobs = {job.job_id: job for job in _copy_all(saved.jobs)}
     for job_id, job in state.jobs.items():
         state.client_jobs.mark_changed(job_id)
         if job.state not in lifecycle.TERMINAL:
             state.read_stops(job)
 
-    state.offers = {offer.offer_id: offer for offer in saved.offers}
-    state.reservation_offers = {offer.offer_id: offer for offer in saved.reservation_offers}
+    state.offers = {offer.offer_id: offer for offer in _copy_all(saved.offers)}
+    state.reservation_offers = {offer.offer_id: offer for offer in _copy_all(saved.reservation_offers)}
 
     state.queue = {job_id: state.build_job_row(job_id) for job_id in saved.queued_job_ids}
     queue_times = sorted((timestamp_us(job.queue_time), job.job_id) for job in saved.jobs if job.HasField("queue_time"))
@@ -286,7 +294,7 @@ def _restore_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None
     state.setbacks = {setback.job_id: copy_message(setback) for setback in saved.setbacks}
     state.cash_differences = {(cash.job_id, cash.report.stop): copy_message(cash) for cash in saved.cash_differences}
     state.job_cells = set(saved.job_cells)
-    state.evidence = {row.job_id: row.evidence for row in saved.evidence}
+    state.evidence = {row.job_id: copy_message(row.evidence) for row in saved.evidence}
 
     state.ended.extend((timestamp_us(row.time), row.job_id) for row in saved.ended)
     for closed in saved.closed_offers:
@@ -299,12 +307,14 @@ def _restore_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None
         state.exclusions.setdefault(excluded.job_id, {})[excluded.courier_id] = exclusion
 
     for row in saved.requests:
-        state.requests[row.request.call_key] = LoggedRequest(row.request, timestamp_us(row.time), row.sequence)
+        request = row.request
+        logged = LoggedRequest(request.digest, request.subject_id, timestamp_us(row.time), row.sequence)
+        state.requests[request.call_key] = logged
 
 
 def _restore_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
     columns = state.columns
-    for courier, row in zip(saved.couriers, saved.courier_columns, strict=True):
+    for courier, row in zip(_copy_all(saved.couriers), saved.courier_columns, strict=True):
         number = row.courier_number
         state.couriers[courier.courier_id] = courier
         state.courier_index[courier.courier_id] = number
@@ -337,20 +347,21 @@ def _restore_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> 
 
     state.zone_queues = couriers.restore_queues(saved.queue_members, saved.queue_departures)
     state.queue_zone_of = {member.courier_id: member.zone for member in saved.queue_members}
-    state.nudges = {nudge.courier_id: nudge for nudge in saved.nudges}
-    state.advice = {nudge.courier_id: nudge for nudge in saved.advice}
+    state.nudges = {nudge.courier_id: nudge for nudge in _copy_all(saved.nudges)}
+    state.advice = {nudge.courier_id: nudge for nudge in _copy_all(saved.advice)}
     state.last_nudges = {row.courier_id: timestamp_us(row.time) for row in saved.last_nudges}
 
 
 def _restore_people(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
     state.ratings_of_couriers = reviews.restore_book(saved.ratings_of_couriers)
     state.ratings_of_clients = reviews.restore_book(saved.ratings_of_clients)
-    state.hidden_ratings = {hidden.rating.job_id: hidden for hidden in saved.hidden_ratings}
+    for hidden in saved.hidden_ratings:
+        state.hide_rating(hidden)
     state.rated = OrderedDict(reviews.restore_given_ratings(saved.rated))
     state.accounts = {row.person_id: reviews.restore_account(row) for row in saved.accounts}
-    state.standing_findings = {change.person_id: change for change in saved.found}
+    state.standing_findings = {change.person_id: change for change in _copy_all(saved.found)}
 
-    state.reviews = {review.review_id: review for review in saved.reviews}
+    state.reviews = {review.review_id: review for review in _copy_all(saved.reviews)}
     state.parties = {row.review_id: tuple(row.party_ids) for row in saved.parties}
 
     for pair in saved.blocked:
@@ -360,16 +371,16 @@ def _restore_people(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> No
     for courier in saved.couriers:
         state.former_names.note_courier(state.secret, courier.courier_id)
 
-    state.own_limits = {row.client_id: row.limits for row in saved.own_limits}
-    for tariff in saved.client_tariffs:
+    state.own_limits = {row.client_id: copy_message(row.limits) for row in saved.own_limits}
+    for tariff in _copy_all(saved.client_tariffs):
         state.client_tariffs.setdefault(tariff.client_id, []).append(tariff)
-    state.admissions = {admission.courier_id: admission for admission in saved.admissions}
+    state.admissions = {admission.courier_id: admission for admission in _copy_all(saved.admissions)}
 
-    state.adjustments = OrderedDict((row.decision_id, row) for row in saved.adjustments)
-    for balance in saved.balances:
+    state.adjustments = OrderedDict((row.decision_id, row) for row in _copy_all(saved.adjustments))
+    for balance in _copy_all(saved.balances):
         state.balances.setdefault(balance.person_id, {})[balance.account] = balance
 
-    state.postponed_erasures = {row.person_id: row for row in saved.postponed_erasures}
+    state.postponed_erasures = {row.person_id: row for row in _copy_all(saved.postponed_erasures)}
     state.erasures = OrderedDict((row.pseudonym, (row.events, timestamp_us(row.time))) for row in saved.erasures)
 
 
@@ -377,8 +388,6 @@ def _restore_due(state: MarketState) -> None:
     """Compute the deadlines, which follow from the rest of the state."""
     for person_id in state.standing_findings:
         state.due.push(state.time_us, Due.STANDING, person_id)
-    for job_id in state.hidden_ratings:
-        state.push_release(job_id)
 
     if state.announced is not None:
         state.due.push(timestamp_us(state.announced.effective_time), Due.POLICY, "announced")

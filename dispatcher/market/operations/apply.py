@@ -205,8 +205,8 @@ def policy_set(state: MarketState, event: Event) -> None:
         push_series(state, series)
 
     if state.policy.ratings.window != old_rating_window:
-        for job_id in state.hidden_ratings:
-            state.push_release(job_id)
+        for serialized in state.hidden_ratings.values():
+            state.hide_rating(events_pb.RatingHidden.FromString(serialized))
 
 
 def _reschedule_jobs(state: MarketState, old_matching: policy_pb.MatchingPolicy) -> None:

@@ -31,6 +31,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import people_service_pb2 as people_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
@@ -184,9 +185,19 @@ def rating_book(market: Market, person_id: str) -> RatingBook:
     return market.state.get_rating_book(person_id)
 
 
-def hidden_ratings(market: Market) -> Mapping[str, events_pb.RatingHidden]:
-    """Return the ratings that only their authors may see yet, by job id."""
-    return market.state.hidden_ratings
+def hidden_rating(market: Market, job_id: str) -> rating_pb.Rating | None:
+    """Return a copy of the rating of a job that only its author may see yet, or None."""
+    hidden = market.state.find_hidden_rating(job_id)
+    return None if hidden is None else hidden.rating
+
+
+def hidden_ratings_by(market: Market, rater_id: str) -> list[rating_pb.Rating]:
+    """Return copies of the hidden ratings that a person gave, in the order in which they were given."""
+    encoded_id = rater_id.encode()
+    # Searching the bytes is much faster than parsing every rating.
+    candidates = (serialized for serialized in market.state.hidden_ratings.values() if encoded_id in serialized)
+    ratings = (events_pb.RatingHidden.FromString(serialized).rating for serialized in candidates)
+    return [rating for rating in ratings if rating.rater_id == rater_id]
 
 
 def score_rules(market: Market) -> ScoreRules:

@@ -23,9 +23,7 @@ COUNTS = policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
 
 
 def rating_hidden(state: MarketState, event: Event) -> None:
-    job_id = event.rating_hidden.rating.job_id
-    state.hidden_ratings[job_id] = copy_message(event.rating_hidden)
-    state.push_release(job_id)
+    state.hide_rating(event.rating_hidden)
 
 
 def job_rated(state: MarketState, event: Event) -> None:

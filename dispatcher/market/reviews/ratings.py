@@ -27,6 +27,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.events_pb2 import RatingHidden
 from gig.v1.rating_service_pb2 import RateJobRequest
 from gig.v1.types_pb2 import Reason
 from ratings.book import RatingBook
@@ -57,7 +58,7 @@ def rate(state: MarketState, request: RateJobRequest, context: Context) -> str:
     if job.state != lifecycle.COMPLETED:
         raise WrongState("JOB_STATE", "only a completed job can be rated", job_id=job.job_id)
 
-    hidden = state.hidden_ratings.get(job.job_id)
+    hidden = state.find_hidden_rating(job.job_id)
     released = _find_released(state, job.job_id, context.past)
     # A hidden rating that was released alone has outlasted the window. A later policy does not open it again.
     has_closed = list(released.values()) == [True]
@@ -102,7 +103,8 @@ def rate(state: MarketState, request: RateJobRequest, context: Context) -> str:
 
 def release_ratings(state: MarketState, job_ids: Sequence[str], drafts: Drafts) -> None:
     """Let the hidden ratings of these jobs take effect, in this order."""
-    for rating in _draft_ratings(state, [state.hidden_ratings[job_id].rating for job_id in job_ids], drafts):
+    ratings = [RatingHidden.FromString(state.hidden_ratings[job_id]).rating for job_id in job_ids]
+    for rating in _draft_ratings(state, ratings, drafts):
         set_time(rating.release_time, drafts.now_us)
 
 

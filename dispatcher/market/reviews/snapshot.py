@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, round_us, timestamp, timestamp_us
 from dispatcher.market.state.standing import Account, level_to_proto
 from gig.v1 import job_pb2 as job_pb
@@ -12,26 +13,24 @@ from ratings.book import Rated, Rater, RatingBook
 from ratings.standing import Conduct, Level
 
 
-def save_book(book: RatingBook) -> snapshot_pb.RatingBook:
-    return snapshot_pb.RatingBook(
-        rated=[
-            snapshot_pb.RatedPerson(
-                person_id=person_id,
-                weighted_sum=row.weighted_sum,
-                weight=row.weight,
-                ratings=row.ratings,
-                as_of_s=row.as_of_s,
-                excluded=row.excluded,
-            )
-            for person_id, row in sorted(book.rated.items())
-        ],
-        raters=[
-            snapshot_pb.Rater(person_id=person_id, residual_sum=rater.residual_sum, given=rater.given)
-            for person_id, rater in sorted(book.raters.items())
-        ],
-        sum=book.total,
-        count=book.count,
-    )
+def save_book(book: RatingBook, saved: snapshot_pb.RatingBook) -> None:
+    """Fill an empty message in place, because a separate message for each of millions of people takes gigabytes."""
+    saved.sum = book.total
+    saved.count = book.count
+    for person_id in sorted(book.rated):
+        row = book.rated[person_id]
+        saved.rated.add(
+            person_id=person_id,
+            weighted_sum=row.weighted_sum,
+            weight=row.weight,
+            ratings=row.ratings,
+            as_of_s=row.as_of_s,
+            excluded=row.excluded,
+        )
+
+    for person_id in sorted(book.raters):
+        rater = book.raters[person_id]
+        saved.raters.add(person_id=person_id, residual_sum=rater.residual_sum, given=rater.given)
 
 
 def restore_book(record: snapshot_pb.RatingBook) -> RatingBook:
@@ -87,7 +86,7 @@ def restore_account(record: snapshot_pb.PersonAccount) -> Account:
         safety_reports=record.safety_reports,
         as_of_s=timestamp_us(record.as_of) / SECOND,
     )
-    change = record.change if record.HasField("change") else None
+    change = copy_message(record.change) if record.HasField("change") else None
 
     return Account(
         level=Level(record.level),

@@ -42,8 +42,10 @@ class Due(IntEnum):
 
 # Market time in microseconds, kind, and the id of the subject: the offer, job, series or person that is due.
 DueEntry = tuple[int, Due, str]
-# A DueEntry with its insertion order before the id.
-_Row = tuple[int, Due, int, str]
+# A DueEntry with its insertion order before the id. The kind is a plain int, because the garbage collector skips tuples
+# of plain values, and a large market has millions of rows.
+_Row = tuple[int, int, int, str]
+_KINDS = {kind.value: kind for kind in Due}
 # Simultaneous deadlines of these kinds are handled in insertion order. Other kinds are ordered by id.
 _FIFO_KINDS = frozenset({Due.OFFER, Due.QUEUE, Due.QUOTE, Due.WAIT})
 # Kinds whose subject is a person.
@@ -61,7 +63,7 @@ class DueEntries:
         """Add an entry."""
         self._count += 1
         order = self._count if kind in _FIFO_KINDS else 0
-        heapq.heappush(self._rows, (at_us, kind, order, subject_id))
+        heapq.heappush(self._rows, (at_us, int(kind), order, subject_id))
 
     def earliest_us(self, default: int) -> int:
         """Return the market time of the first entry, whether it still applies or not; ``default`` without entries."""
@@ -74,7 +76,7 @@ class DueEntries:
             at_us, kind, _, subject_id = self._rows[0]
             if (kind, subject_id) in skip:
                 skipped_rows.append(heapq.heappop(self._rows))
-            elif applies((at_us, kind, subject_id)):
+            elif applies((at_us, _KINDS[kind], subject_id)):
                 break
             else:
                 heapq.heappop(self._rows)
@@ -96,11 +98,11 @@ class DueEntries:
                 continue
 
             at_us, kind, _, subject_id = self._rows[index]
-            if (kind, subject_id) not in skip and applies((at_us, kind, subject_id)):
+            if (kind, subject_id) not in skip and applies((at_us, _KINDS[kind], subject_id)):
                 due_rows.append(self._rows[index])
             pending_indexes += [2 * index + 1, 2 * index + 2]  # the children in the heap
 
-        entries = ((at_us, kind, subject_id) for at_us, kind, _, subject_id in sorted(due_rows))
+        entries = ((at_us, _KINDS[kind], subject_id) for at_us, kind, _, subject_id in sorted(due_rows))
         return list(dict.fromkeys(entries))  # without duplicates
 
     def rename(self, person_id: str, pseudonym: str) -> None:

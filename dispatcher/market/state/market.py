@@ -1,4 +1,8 @@
-"""The state of a market. Only events change it (dispatcher.market.engine.apply)."""
+"""The state of a market. Only events change it (dispatcher.market.engine.apply).
+
+A protobuf submessage keeps the memory of its whole parent alive, and a message never frees what was overwritten in it.
+Numerous or long-lived records are therefore copies or plain values instead of parts of an event or a snapshot.
+"""
 
 from __future__ import annotations
 
@@ -71,9 +75,10 @@ class ClosedOffer:
 
 
 class LoggedRequest(NamedTuple):
-    """A request on the log, with the market time and sequence of the event that carries it."""
+    """The fields of a ``Request`` on the log, with the market time and sequence of the event that carries it."""
 
-    request: events_pb.Request
+    digest: int
+    subject_id: str
     time_us: int
     sequence: int
 
@@ -193,8 +198,9 @@ class MarketState:
 
     ratings_of_couriers: RatingBook = field(default_factory=RatingBook)
     ratings_of_clients: RatingBook = field(default_factory=RatingBook)
-    # job id -> the first rating of the job, until it is released
-    hidden_ratings: dict[str, events_pb.RatingHidden] = field(default_factory=dict)
+    # job id -> the first rating of the job, until it is released. A large market has millions, so each is a serialized
+    # RatingHidden, which takes a tenth of the memory of a message.
+    hidden_ratings: dict[str, bytes] = field(default_factory=dict)
     # (job id, actor) of ratings that took effect lately -> (whether it was hidden, market time); in order of time
     rated: OrderedDict[tuple[str, int], tuple[bool, int]] = field(default_factory=OrderedDict)
     # (start, end) of outages in market time, kept as long as jobs of that time can be rated
@@ -442,7 +448,7 @@ class MarketState:
             raise WrongState("REQUEST_ERASED", text)
 
         earlier = self.requests.get(key.call_key)
-        if earlier is not None and earlier.request.digest != key.digest:
+        if earlier is not None and earlier.digest != key.digest:
             raise RequestReused(request.name[-1])
         return earlier
 
@@ -508,12 +514,19 @@ class MarketState:
         """Return the market time from which a job can no longer be rated, if its end was reported at ``start_us``."""
         return start_us + duration_us(self.policy.ratings.window)
 
-    def push_release(self, job_id: str) -> None:
-        """Add the deadline at which the hidden rating of a job takes effect."""
-        self.due.push(self._release_us(job_id), Due.RATING, job_id)
+    def hide_rating(self, hidden: events_pb.RatingHidden) -> None:
+        """Store a hidden rating, and add the deadline at which it takes effect."""
+        job_id = hidden.rating.job_id
+        self.hidden_ratings[job_id] = hidden.SerializeToString()
+        self.due.push(self._release_us(hidden), Due.RATING, job_id)
 
-    def _release_us(self, job_id: str) -> int:
-        return self.rating_window_end_us(timestamp_us(self.hidden_ratings[job_id].window_start_time))
+    def find_hidden_rating(self, job_id: str) -> events_pb.RatingHidden | None:
+        """Return a copy of the hidden rating of a job, or None."""
+        serialized = self.hidden_ratings.get(job_id)
+        return None if serialized is None else events_pb.RatingHidden.FromString(serialized)
+
+    def _release_us(self, hidden: events_pb.RatingHidden) -> int:
+        return self.rating_window_end_us(timestamp_us(hidden.window_start_time))
 
     def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
         """Return the market time of the next deadline, or None. A deadline whose check fails counts as current."""
@@ -545,7 +558,8 @@ class MarketState:
         if kind is Due.STANDING:
             return subject_id in self.standing_findings
         if kind is Due.RATING:
-            return subject_id in self.hidden_ratings and self._release_us(subject_id) == at_us
+            hidden = self.find_hidden_rating(subject_id)
+            return hidden is not None and self._release_us(hidden) == at_us
         if kind is Due.PERIOD:
             return self.period_end(subject_id) == at_us
         if kind is Due.POLICY:

@@ -216,7 +216,7 @@ RushHour = Annotated[
         max=20_000,
         metavar="COURIERS",
         help="Instead of a trace, play three rides an hour for each courier until jobs end as fast as they begin,"
-        " and measure the server.",
+        " or for --seconds, and measure the server.",
     ),
 ]
 Target = Annotated[
@@ -286,7 +286,7 @@ def load(
         behaviour_settings = behaviours.load(behaviour)
         check_playable(behaviour_settings)
         if rush_hour:
-            recorded_trace = build_rush_hour(rush_hour, seed)
+            recorded_trace = build_rush_hour(rush_hour, seed, (seconds or 0) * speed)
         elif trace is None:
             fail("name a trace with --trace, or a number of couriers with --rush-hour", USAGE)
         else:
@@ -378,7 +378,7 @@ async def _run_on_new_server(plan: LoadPlan, policy: str, *, is_rush_hour: bool)
         server_plan = replace(plan, target=server.target, wallet=server.wallet)
         if is_rush_hour:
             watch = ServerWatch(server, plan.speed, plan.limit_s, _say)
-            result = await run_load(server_plan, _say, until=watch.until_steady)
+            result = await run_load(server_plan, _say, until=watch.measure)
             result = replace(result, usage=watch.summarise())
         else:
             with progress_bar(f"Playing {plan.day.trace.metadata.name}") as report:

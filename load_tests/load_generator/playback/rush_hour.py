@@ -37,9 +37,11 @@ CITY_SPREAD = (0.036, 0.057)
 TRIP_SPREAD = (0.0153, 0.0243)
 
 
-def build_rush_hour(couriers: int, seed: int) -> Trace:
-    """Return an hour of rides at a constant rate, with this many couriers online."""
+def build_rush_hour(couriers: int, seed: int, min_length_s: float = 0.0) -> Trace:
+    """Return an hour of rides at a constant rate, or ``min_length_s`` if that is longer, with so many couriers."""
     chance = Random(seed)
+    length_s = max(LENGTH_S, min_length_s)
+    ride_count = round(couriers * RIDES_PER_COURIER * length_s / 3600)
 
     def draw_near(point: tuple[float, float], spread: tuple[float, float]) -> tuple[float, float]:
         return chance.gauss(point[0], spread[0]), chance.gauss(point[1], spread[1])
@@ -54,7 +56,7 @@ def build_rush_hour(couriers: int, seed: int) -> Trace:
             writer.writerow(
                 ["request_time", "pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude"]
             )
-            for at_s in sorted(chance.uniform(0, LENGTH_S) for _ in range(couriers * RIDES_PER_COURIER)):
+            for at_s in sorted(chance.uniform(0, length_s) for _ in range(ride_count)):
                 pickup = draw_near(CENTRE, CITY_SPREAD)
                 writer.writerow([format_time(at_s), *pickup, *draw_near(pickup, TRIP_SPREAD)])
 
@@ -62,7 +64,7 @@ def build_rush_hour(couriers: int, seed: int) -> Trace:
             writer = csv.writer(file)
             writer.writerow(["courier_id", "online_time", "offline_time", "latitude", "longitude"])
             for number in range(couriers):
-                times = format_time(ARRIVAL_S * number / couriers), format_time(2 * LENGTH_S)
+                times = format_time(ARRIVAL_S * number / couriers), format_time(length_s + LENGTH_S)
                 writer.writerow([f"courier-{number}", *times, *draw_near(CENTRE, CITY_SPREAD)])
 
         return read_trace(path)
@@ -106,7 +108,7 @@ class ServerWatch:
     Args:
         server: The running server.
         speed: Market seconds per wall-clock second.
-        limit_s: Wall-clock seconds after which to stop waiting, or None to wait for the whole hour.
+        limit_s: Wall-clock seconds for which to measure. None: until the market is steady, for an hour at most.
         say: Receives a line of progress after each scrape.
     """
 
@@ -114,20 +116,20 @@ class ServerWatch:
         self._say = say
         self._server = server
         self._speed = speed
-        self._limit_s = min(limit_s or inf, LENGTH_S / speed)
+        self._limit_s = limit_s
         self._samples: list[Sample] = []
 
-    async def until_steady(self) -> None:
-        """Wait until jobs end as fast as they begin, or until the limit."""
+    async def measure(self) -> None:
+        """Take samples until the time limit. Without one, stop when jobs end as fast as they begin."""
         await self._add_sample()
-        end_s = monotonic() + self._limit_s
+        end_s = monotonic() + (self._limit_s or LENGTH_S / self._speed)
         while (left_s := end_s - monotonic()) > 0:
             await asyncio.sleep(min(SCRAPE_EVERY_S / self._speed, left_s))
             await self._add_sample()
 
             usage = self.summarise()
             self._say(describe_usage(usage))
-            if usage["steady"]:
+            if usage["steady"] and self._limit_s is None:
                 return
 
     def summarise(self) -> dict[str, Any]:

@@ -28,8 +28,8 @@ class RatingService:
         request = call.request
 
         def view(market: Market) -> rating_pb.RateJobResponse | None:
-            hidden = queries.hidden_ratings(market).get(request.job_id)
-            return None if hidden is None else rating_pb.RateJobResponse(rating=hidden.rating)
+            hidden = queries.hidden_rating(market, request.job_id)
+            return None if hidden is None else rating_pb.RateJobResponse(rating=hidden)
 
         # A rating that is still hidden is the caller's: this call has released that of the other side.
         response = await self._runtime.submit(build_command(self._runtime, call), view)

@@ -17,7 +17,6 @@ from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
 from dispatcher.core.events import event_body, get_bodies_with, get_event_shift
-from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.decisions import explain
 from dispatcher.explain.privacy import (
@@ -269,8 +268,7 @@ async def _read_given_ratings(runtime: MarketRuntime, person_id: str) -> AsyncIt
     """Yield the ratings that a person gave, also those that are still hidden from the other side."""
 
     def view(market: Market) -> dict[str, rating_pb.Rating]:
-        ratings = (hidden.rating for hidden in queries.hidden_ratings(market).values())
-        return {rating.job_id: copy_message(rating) for rating in ratings if rating.rater_id == person_id}
+        return {rating.job_id: rating for rating in queries.hidden_ratings_by(market, person_id)}
 
     hidden_by_job = await runtime.read(view)
     async for row in _read_ratings(await runtime.current_tables(), runtime.market_id, person_id, received=False):

@@ -207,8 +207,8 @@ class Loader:
 
     async def save_snapshot(self, market: Market, measures: Measures) -> None:
         is_complete = Loop.MEASURES not in self.failures.failed
-        await save_snapshot(self.database.store, market, measures if is_complete else None)
-        self.snapshots.begin_interval(market.sequence)
+        cost_s = await save_snapshot(self.database.store, market, measures if is_complete else None)
+        self.snapshots.begin_interval(market.sequence, cost_s)
 
 
 async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator[events_pb.Event]:

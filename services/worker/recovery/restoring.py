@@ -78,8 +78,8 @@ async def restore(
             async with pool.acquire() as connection:
                 await seal_batch(connection, market_id)
             if schedule.is_due(market.sequence):
-                await save_snapshot(store, market, measures)
-                schedule.begin_interval(market.sequence)
+                cost_s = await save_snapshot(store, market, measures)
+                schedule.begin_interval(market.sequence, cost_s)
             report(market.sequence)
 
         await save_snapshot(store, market, measures)

@@ -207,6 +207,8 @@ class AppStream:
 
 # Messages that a session stores for an app that connects again.
 MAX_STORED_MESSAGES = 64
+# The stored messages of an app are dropped once it has been disconnected for one to two times this many wall seconds.
+MESSAGE_EXPIRY_S = 12 * 3600.0
 # Wall seconds for which a session repeats refusals to an app that connects again. A lost connection is noticed earlier.
 REPEAT_REFUSALS_S = 60.0
 
@@ -217,6 +219,7 @@ class CourierSession:
     Attributes:
         handled: The numbers of the app's messages that have been carried out or refused.
         stream: The open connection, or None.
+        is_idle: Whether the app has been disconnected since the last check for expired messages.
     """
 
     def __init__(self, courier_id: str, session_id: str, messages: Iterable[Message] = ()) -> None:
@@ -224,7 +227,9 @@ class CourierSession:
         self.session_id = session_id
         self.handled = HandledNumbers()
         self.stream: AppStream | None = None
-        self._messages: deque[Message] = deque(messages, maxlen=MAX_STORED_MESSAGES)
+        self.is_idle = False
+        # Serialized, because a message object takes several times as much memory.
+        self._messages = deque((message.SerializeToString() for message in messages), maxlen=MAX_STORED_MESSAGES)
         # Each refusal with its time in monotonic seconds.
         self._refusals: deque[tuple[float, courier_pb.Refusal]] = deque(maxlen=MAX_STORED_MESSAGES)
 
@@ -235,7 +240,7 @@ class CourierSession:
 
     def send(self, message: Message) -> None:
         """Send a message to the app, and store it in case the app connects again."""
-        self._messages.append(message)
+        self._messages.append(message.SerializeToString())
         if self.stream is not None and self.stream.is_open:
             self.stream.send(message)
 
@@ -262,7 +267,14 @@ class CourierSession:
 
     def get_missed_messages(self, last_received: int) -> list[Message]:
         """Return the stored messages with a higher number than ``last_received``."""
-        return [message for message in self._messages if message.number > last_received]
+        messages = map(Message.FromString, self._messages)
+        return [message for message in messages if message.number > last_received]
+
+    def expire_messages(self) -> None:
+        """Drop the stored messages if the app has been disconnected since the previous call."""
+        if self.is_idle:
+            self._messages.clear()
+        self.is_idle = self.stream is None
 
     def detach(self, stream: AppStream) -> bool:
         """Forget the stream if it is still the courier's, and return whether it was."""
@@ -282,9 +294,9 @@ class CourierSession:
             self.stream.end()
 
     def redact(self, erased: Erased) -> None:
-        for message in self._messages:
+        for index, message in enumerate(self.get_missed_messages(-1)):
             if message.HasField("job") and message.job.client_id == erased.person_id:
-                redact_record(message, erased)
+                self._messages[index] = redact_record(message, erased).SerializeToString()
 
 
 class Sessions:
@@ -307,6 +319,7 @@ class Sessions:
         self._recent = RecentMessages()
         # The last event whose messages the open streams have got.
         self._published_sequence = 0
+        self._next_expiry_s = clock() + MESSAGE_EXPIRY_S
 
     def resume(self, recent: RecentMessages, sequence: int) -> None:
         """Resume after a load of the market: send the messages that the open streams missed because of a failure.
@@ -348,7 +361,17 @@ class Sessions:
             self._by_courier[courier_id] = session
 
         session.stream = stream
+        session.is_idle = False
+        self._expire_messages()
         return session
+
+    def _expire_messages(self) -> None:
+        """Free the messages of couriers who have stopped connecting, if that check is due."""
+        now_s = self._clock()
+        if now_s >= self._next_expiry_s:
+            self._next_expiry_s = now_s + MESSAGE_EXPIRY_S
+            for session in self._by_courier.values():
+                session.expire_messages()
 
     def _take_over(self, session: CourierSession, stream: AppStream, *, same_session: bool) -> None:
         """End the open stream, because the new one takes over. Raises TakenOver if that happens too often."""

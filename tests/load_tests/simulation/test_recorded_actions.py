@@ -13,7 +13,7 @@ import pytest
 from dispatcher import policy as policies
 from dispatcher.core.times import SECOND
 from dispatcher.log.files import open_log, write_event
-from dispatcher.market import Market, queries
+from dispatcher.market import Market
 from dispatcher.measures.report import compute_reading
 from gig.v1 import events_pb2 as events_pb
 from load_tests.simulation import busy_market
@@ -77,7 +77,7 @@ def test_measures_of_reviews_have_the_values_of_the_log(
     for body in ("job_quoted", "review_opinion_given", "review_decided"):
         assert bodies(events)[body] == bodies(quarrels)[body] > 0
     # The replay also releases the ratings that are still hidden at the end of the log.
-    hidden = queries.hidden_ratings(Market.replay(quarrels))
+    hidden = Market.replay(quarrels).snapshot().hidden_ratings
     assert bodies(events)["job_rated"] == bodies(quarrels)["job_rated"] + len(hidden)
 
     before = evaluate_measures(compute_reading(quarrels))

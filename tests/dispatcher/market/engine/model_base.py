@@ -6,10 +6,12 @@ from collections import Counter
 from collections.abc import Callable, Collection
 from operator import sub
 
+from google.protobuf.message import Message
 from hypothesis.stateful import RuleBasedStateMachine, invariant, run_state_machine_as_test
 
 from dispatcher.core import commands
 from dispatcher.core.errors import DispatchError
+from dispatcher.core.messages import iter_submessages
 from dispatcher.core.redaction import Erased
 from dispatcher.core.times import duration_us, timestamp_us
 from dispatcher.explain.decisions import explain
@@ -65,6 +67,14 @@ _FEATURES: dict[str, Callable[[events_pb.Event], object]] = {
     "job resumed": lambda event: event.offer_made.offer.HasField("first_accept_time"),
     "job without room": lambda event: event.job_released.no_room,
 }
+
+
+def wipe(message: Message) -> None:
+    """Clear a message and all messages inside it, which damages any state that shares them."""
+    for part in list(iter_submessages(message)):
+        if isinstance(part, Message):  # a map yields its keys
+            wipe(part)
+    message.Clear()
 
 
 class Model(RuleBasedStateMachine):
@@ -152,7 +162,10 @@ class Model(RuleBasedStateMachine):
                 free_us = begun_us + duration_us(ordered.service_time)
 
     def teardown(self):
-        """The same log gives the same state, also with a snapshot in between."""
+        """The same log gives the same state, also with a snapshot in between.
+
+        A restored state shares no record with its snapshot, because that would keep the whole snapshot in memory.
+        """
         live = self.harness.market.snapshot().SerializeToString(deterministic=True)
         assert Market.replay(self.harness.log).snapshot().SerializeToString(deterministic=True) == live
         middle = len(self.harness.log) // 2
@@ -160,7 +173,9 @@ class Model(RuleBasedStateMachine):
             resumed = Market.restore(Market.replay(self.harness.log[:middle]).snapshot())
             resumed.apply(self.harness.log[middle:])
             assert resumed.snapshot().SerializeToString(deterministic=True) == live
-        restored = Market.restore(self.harness.market.snapshot())
+        saved = self.harness.market.snapshot()
+        restored = Market.restore(saved)
+        wipe(saved)
         assert restored.snapshot().SerializeToString(deterministic=True) == live
         # Deadlines that have passed are all due now.
         due = [market.next_due() for market in (restored, self.harness.market)]

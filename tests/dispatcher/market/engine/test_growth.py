@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import ctypes
+import gc
+import sys
 from collections.abc import Sized
 from dataclasses import fields, is_dataclass
 
+import pytest
 from google.protobuf.message import Message
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
-from dispatcher.market import queries
+from dispatcher.core.messages import copy_message
+from dispatcher.market import Market, queries
 from dispatcher.market.engine.apply import apply
 from dispatcher.market.state.market import MarketState
 from dispatcher.measures import Measures
@@ -78,3 +83,53 @@ def test_the_record_of_a_courier_is_renewed_during_a_shift_because_messages_only
     first = queries.courier(harness.market, "bo")
     work_a_day(harness, 0)
     assert queries.courier(harness.market, "bo") is not first
+
+
+class HeapInfo(ctypes.Structure):
+    """The result of glibc's mallinfo2."""
+
+    _fields_ = (
+        ("before", ctypes.c_size_t * 4),
+        ("mapped", ctypes.c_size_t),
+        ("between", ctypes.c_size_t * 2),
+        ("allocated", ctypes.c_size_t),
+        ("after", ctypes.c_size_t * 2),
+    )
+
+
+def measure_heap() -> int:
+    """Return the bytes that C code has allocated, which include all protobuf messages."""
+    gc.collect()
+    mallinfo = ctypes.CDLL(None).mallinfo2
+    mallinfo.restype = HeapInfo
+    heap = mallinfo()
+    return heap.mapped + heap.allocated
+
+
+@pytest.mark.skipif(not hasattr(ctypes.CDLL(None), "mallinfo2"), reason="needs glibc 2.33 or newer")
+@pytest.mark.parametrize("source", ["events", "snapshot"])
+def test_a_hidden_rating_and_its_idempotency_key_take_less_than_a_kilobyte(source: str) -> None:
+    count = 5000
+    harness = MarketHarness()
+    harness.online("bo")
+    harness.serve()
+    request = RateJobRequest(job_id="job", rater=1, rater_id="ann", stars=5)
+    (event,) = harness.do(Command(request, request_key=call_by("ann", "rating")))
+
+    def build_market() -> Market:
+        market = Market.replay(harness.log)
+        for number in range(count):
+            another = copy_message(event)
+            another.sequence = market.sequence + 1
+            another.request.call_key = number.to_bytes(16)
+            another.rating_hidden.rating.job_id = f"main-{number:016}"
+            market.apply([another])
+        return market if source == "events" else Market.restore(market.snapshot())
+
+    market = build_market()
+    heap_bytes = measure_heap()
+    blocks = sys.getallocatedblocks()
+    del market
+    # Python's small objects are not on the C heap. They take about 64 bytes each.
+    freed_bytes = heap_bytes - measure_heap() + 64 * (blocks - sys.getallocatedblocks())
+    assert 100 < freed_bytes / count < 1000

@@ -6,6 +6,8 @@ import zlib
 
 import asyncpg
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DamagedLog
@@ -17,7 +19,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from services.worker.market_host import MarketHost
 from services.worker.privacy.erasures import Erasures
-from services.worker.recovery.snapshots import OVERDUE_INTERVALS, restore_latest
+from services.worker.recovery.snapshots import OVERDUE_INTERVALS, SnapshotSchedule, restore_latest
 from tests.support.broken import breaking
 from tests.support.hosting import hosted, market_host
 from tests.support.kit import call_by, spec
@@ -162,3 +164,22 @@ async def test_a_start_applies_only_the_events_since_the_last_snapshot(pool: asy
     again = await life(pool, 0)
     assert again.market.snapshot().SerializeToString(deterministic=True)
     assert again.measures.sequence == again.market.sequence
+
+
+@given(cost_s=st.floats(1, 120), events_per_s=st.integers(1, 2000))
+@example(cost_s=34, events_per_s=58)
+def test_expensive_snapshots_use_a_tenth_of_a_core_at_most(cost_s: float, events_per_s: int) -> None:
+    now_s = 0.0
+    schedule = SnapshotSchedule(clock=lambda: now_s)
+    starts_s = []
+    while len(starts_s) < 3:
+        now_s += 1
+        sequence = int(now_s * events_per_s)
+        assert schedule.is_due(sequence) or not schedule.is_overdue(sequence)
+        if schedule.is_due(sequence):
+            starts_s.append(now_s)
+            now_s += cost_s
+            schedule.begin_interval(sequence, cost_s)
+
+    interval_s = starts_s[2] - starts_s[1]
+    assert 10 * cost_s <= interval_s <= max(11 * cost_s, schedule.every / events_per_s) + 2

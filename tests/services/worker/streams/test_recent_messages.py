@@ -22,7 +22,7 @@ from services.worker.host.applied_event import AppliedEvent
 from services.worker.market_host import MarketHost
 from services.worker.streams import messages
 from services.worker.streams.messages import Message, RecentMessages
-from services.worker.streams.sessions import AppStream
+from services.worker.streams.sessions import AppStream, CourierSession, Sessions
 from tests.support.hosting import calls_of, market_host
 from tests.support.kit import HERE, place_at
 
@@ -132,3 +132,25 @@ def test_old_and_surplus_messages_are_dropped(monkeypatch) -> None:
     recent.add(offline(6, "cy", messages.MAX_AGE_US + 5 * SECOND))
     assert recent.get_latest("bo") == []
     assert [message.number for message in recent.get_latest("cy")] == [48]
+
+
+@pytest.mark.parametrize(("hours_away", "is_kept"), [(11, True), (25, False)])
+def test_the_messages_of_a_courier_who_stays_away_expire(hours_away: int, is_kept: bool) -> None:
+    now_s = 0
+    sessions = Sessions(lambda: now_s)
+
+    def open_session(courier_id: str) -> CourierSession:
+        session = sessions.open(courier_id, "", AppStream(Outbox(), courier_id, Market.new))
+        session.send(courier_pb.ConnectResponse(number=8))
+        return session
+
+    connected = open_session("cy")
+    now_s = 11 * 3600
+    away = open_session("bo")
+    away.detach(away.stream)
+    for hour in range(hours_away):
+        now_s += 3600
+        open_session(f"newcomer-{hour}")
+
+    assert bool(away.get_missed_messages(0)) == is_kept
+    assert connected.get_missed_messages(0)
