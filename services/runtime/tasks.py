@@ -20,6 +20,10 @@ T = TypeVar("T")
 CANCEL_EVERY_S = 0.1
 # Wall seconds between two full garbage collections. Each pauses the process while it scans all objects.
 COLLECT_EVERY_S = 3600.0
+# Wall seconds between two collections of young objects. Each message of a courier's stream replaces some objects, and
+# Python counts only the net growth. On its own, it would wait until the objects of all streams are young, and scan them
+# in one long pause.
+COLLECT_YOUNG_EVERY_S = 0.5
 # Wall seconds for which long work may block the event loop.
 TURN_S = 0.005
 
@@ -118,7 +122,9 @@ def run_process(main: Coroutine[Any, Any, None]) -> None:
     """
 
     async def run() -> None:
-        asyncio.get_running_loop().call_later(COLLECT_EVERY_S, _collect_regularly)
+        _schedule_collections(generation=1, every_s=COLLECT_YOUNG_EVERY_S)
+        # gRPC and errors leave reference cycles among old objects after a long call.
+        _schedule_collections(generation=2, every_s=COLLECT_EVERY_S)
         try:
             await main
         finally:
@@ -128,10 +134,15 @@ def run_process(main: Coroutine[Any, Any, None]) -> None:
     asyncio.run(run())
 
 
-def _collect_regularly() -> None:
-    """Free the reference cycles among old objects, such as those that gRPC and errors leave after a long call."""
-    gc.collect()
-    asyncio.get_running_loop().call_later(COLLECT_EVERY_S, _collect_regularly)
+def _schedule_collections(generation: int, every_s: float) -> None:
+    """Run the garbage collector on a generation and the younger ones, at an interval in wall seconds."""
+    loop = asyncio.get_running_loop()
+
+    def collect() -> None:
+        gc.collect(generation)
+        loop.call_later(every_s, collect)
+
+    loop.call_later(every_s, collect)
 
 
 class PeriodicTask(ABC):

@@ -73,3 +73,22 @@ def test_a_process_frees_old_reference_cycles_again_and_again(monkeypatch: pytes
     monkeypatch.setattr(tasks, "COLLECT_EVERY_S", 0.01)
     with rare_collections():
         run_process(main())
+
+
+def test_young_objects_are_collected_even_if_their_number_does_not_grow(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main() -> None:
+        collected = asyncio.Event()
+
+        def note_collection(_phase: str, details: dict[str, int]) -> None:
+            if details["generation"] == 1:
+                collected.set()
+
+        gc.callbacks.append(note_collection)
+        try:
+            await asyncio.wait_for(collected.wait(), 60)
+        finally:
+            gc.callbacks.remove(note_collection)
+
+    monkeypatch.setattr(tasks, "COLLECT_YOUNG_EVERY_S", 0.01)
+    with rare_collections():
+        run_process(main())
