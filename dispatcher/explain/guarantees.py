@@ -11,7 +11,7 @@ from dispatcher.languages import ENGLISH, N_, Language, quantities
 from dispatcher.languages.quantities import format_amount
 from dispatcher.money import floors
 from dispatcher.money.tariffs import BASIS_POINTS
-from dispatcher.money.terms import LONG_SHIFT_US
+from dispatcher.money.terms import LONG_SHIFT_US, QUIET_S
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
@@ -118,9 +118,13 @@ def describe_wage_rules(language: Language) -> list[str]:
     """Return the terms that all couriers with an hourly wage share."""
     messages = (
         N_("Jobs pay nothing more, except tips and expenses. Missing positions never hold your wages."),
-        N_("The system ends a shift after {hours} hours. You can contest each row of your timesheet."),
+        N_(
+            "After {hours} hours, the system ends your shift once you have been inactive for {inactive_hours} hours. "
+            "You can contest each row of your timesheet."
+        ),
     )
-    return [language.gettext(message, hours=LONG_SHIFT_US // HOUR_US) for message in messages]
+    limits = {"hours": LONG_SHIFT_US // HOUR_US, "inactive_hours": QUIET_S // 3600}
+    return [language.gettext(message, **limits) for message in messages]
 
 
 def describe_earnings_comparison(policy: policy_pb.Policy, per_hour: int, language: Language = ENGLISH) -> str:

@@ -44,7 +44,7 @@ def pays_driving(policy: policy_pb.Policy, day: str) -> bool:
 
 # --- Shifts by the hour
 
-# After this time, the courier has probably forgotten to go offline. The market ends the shift, and marks it.
+# A shift of this length is marked. The market ends it once it is also inactive for QUIET_S.
 LONG_SHIFT_US = 12 * HOUR_US
 # A shift or a break that goes on for so many seconds after a sign of work is marked.
 QUIET_S = 2 * 3600

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from dispatcher.core.times import timestamp_us
+from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.market.couriers.taps import build_ended_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import SILENT, build_release_event
 from dispatcher.market.reservations.decide import end_confirmed
 from dispatcher.market.rounds.offers import build_withdrawal
 from dispatcher.market.shared.queue_rules import leave_zone_queues
+from dispatcher.market.state.couriers import get_last_work_s
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger, wages
+from dispatcher.money.terms import LONG_SHIFT_US, QUIET_S
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -48,6 +50,28 @@ def draft_keeping(
     """Record who keeps the goods of these jobs between two shifts of their courier."""
     for job_id in job_ids:
         drafts.add(goods_kept=events_pb.GoodsKept(job_id=job_id, courier_id=courier_id, keeper=keeper))
+
+
+def is_forgotten(state: MarketState, courier: courier_pb.Courier, now_us: int) -> bool:
+    """Return whether an hourly courier's shift is both long and inactive, so that the market should end it.
+
+    Positions and unanswered offers are not activity, because a phone at home produces them too.
+    """
+    long_us = timestamp_us(courier.online_time) + LONG_SHIFT_US
+    if courier.state == courier_pb.COURIER_STATE_OFFLINE or now_us < long_us:
+        return False
+
+    active_us = get_last_work_s(courier) * SECOND
+    if jobs := [state.jobs[job_id] for job_id in courier.job_ids]:
+        # A courier has no step to report during a trip, and cannot report one while the server is down.
+        active_us = max(active_us, *(timestamp_us(job.assign_time) for job in jobs))
+        downtime_us = sum(max(end_us - max(start_us, active_us), 0) for start_us, end_us in state.outages)
+        active_us += downtime_us + max(duration_us(job.trip_duration) for job in jobs)
+
+    due_us = max(long_us, active_us + QUIET_S * SECOND)
+    # Wait for the answer to an earlier offer. Later offers must not postpone the end again and again.
+    may_answer = courier.offer_id and timestamp_us(state.offers[courier.offer_id].make_time) < due_us
+    return now_us >= due_us and not may_answer
 
 
 def can_end_now(state: MarketState, courier: courier_pb.Courier, keeper: job_pb.GoodsKeeper.ValueType) -> bool:

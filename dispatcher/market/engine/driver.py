@@ -18,6 +18,7 @@ from dispatcher.core import commands
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
+from dispatcher.market.couriers.shifts import is_forgotten
 from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model.stops import NEVER
 from dispatcher.market.rounds import surge
@@ -27,12 +28,10 @@ from dispatcher.market.rounds.problem import Round
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import NO_QUARANTINE, OnFailure, QuarantinedItems
-from dispatcher.money.terms import LONG_SHIFT_US
 from geo.positions.presence import Presence
 from geo.units import Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
-from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
 from matching.solve.assignment import Assignment
 from matching.solve.planning.bookings import PLAN_INTERVAL_S
 
@@ -459,7 +458,7 @@ class Driver:
         state = self._market.state
         for number in sorted(state.columns.hourly):
             courier = state.couriers[state.columns.ids[number]]
-            if courier.state != COURIER_STATE_OFFLINE and now_us - timestamp_us(courier.online_time) >= LONG_SHIFT_US:
+            if is_forgotten(state, courier, now_us):
                 command = Command(commands.EndLongShift(courier_id=courier.courier_id))
                 yield partial(self._market.decide, command, now_us)
 
