@@ -16,7 +16,7 @@ LANGUAGES = ("en", "fr", "de", "es", "ca", "it", "nl", "pt")
 # The most words in the name of a country.
 MAX_COUNTRY_WORDS = 4
 
-_FLOOR = r"(?:floor|fl|[ée]tage|[ée]t|og|ug|obergeschoss|stock(?:werk)?|piso?|planta)"
+_FLOOR = r"(?:floor|fl(?!\ ?\d{4})|[ée]tage|[ée]t|og|ug|obergeschoss|stock(?:werk)?|piso?|planta)"
 _UNIT = rf"""(?:{_FLOOR}|app?t?|app?arte?ment|flat|unit|suite|room|level|door|building|bldg|block?|entrance
     |b[âa]t(?:iment)?|esc(?:alier|ala|alera)?|port[ea]|puerta|entr[ée]e|bureau|bo[iî]te|bte
     |wohnung|whg|we|top|t[üu]r|stiege|aufgang|eingang|haus|geb[äa]ude|zimmer|raum)"""
@@ -40,9 +40,10 @@ _NOTE = re.compile(
 )
 # A note begins a part of the text, or follows both street and number. Elsewhere its words belong to a name.
 _BEFORE_NOTE = re.compile(r"(?:^|[,;(/]|\d ?(?:[a-z]|bis|ter)?| -|^\d.*\w \w+)\W*\Z", re.IGNORECASE)
-# 12, 12a, 12 bis, 12-14 or 46/3, but not 42nd. The second group is a letter that may belong to the street, as in 12 W.
+# 12, 12a, 12 bis, 12-14 or 46/3, also without a space after the street, but not 42nd or B12.
+# The second group is a letter that may belong to the street, as in 12 W.
 _NUMBER = re.compile(
-    r"""(?<![\da-z])(
+    r"""(?:(?<![\da-z])|(?<=[^\W\d]{2}))(
         (?:\d{1,3}(?:\ ?[-–]\ ?\d{1,3})* | [1-9]\d{3,4}(?:[-–]\d{4,5})?)
         (?:\ 1/2 | \ ?(?:bis|ter) | [a-z])?
         (?:(?:\ [a-z])?\ ?/\ ?(?:\d{1,3}[a-z]?|[a-z]))*
@@ -88,15 +89,17 @@ def has_note(instructions: str, note: str) -> bool:
     return not note or bool(re.search(rf"(?<!\w){re.escape(note)}(?!\w)", instructions))
 
 
-def find_house_number(text: str, terms: Sequence[str], expected: str) -> str:
+def find_house_number(text: str, terms: Sequence[str], expected: str, area: Collection[str] = ()) -> str:
     """Return the house number of a text as it is written. Of several, take the first one beside the street's name.
 
-    A long number counts before that name or at the start of the text, and is otherwise a postcode.
+    A long number counts before that name or at the start of the text, unless it is the area's postcode or the
+    area's name follows it. Any other long number is a postcode.
 
     Args:
         text: An address.
         terms: The terms of the text that are not the street's name.
         expected: A number that counts even if its form is unusual.
+        area: The terms of the street's postcodes and city.
     """
     available = Counter(terms)
     name = set(Counter(to_terms(text)) - available)
@@ -109,7 +112,9 @@ def find_house_number(text: str, terms: Sequence[str], expected: str) -> str:
             is_long = form[:4].isdigit() and len(form) >= 4
             neighbours = to_terms(after)[:1] + ([] if is_long else to_terms(before)[-1:])
             is_beside = not name.isdisjoint(neighbours)
-            if Counter(to_terms(form)) <= available and (is_beside or not is_long or not match.start()):
+            starts_area = form in area or any(term in area for term in neighbours if term not in name)
+            is_postcode = is_long and (starts_area or (not is_beside and match.start() > 0))
+            if Counter(to_terms(form)) <= available and not is_postcode:
                 # The house is 1200 in "1200 Mill Road 4B", and 4 in "Vaduz 9490 Mill Road 4".
                 may_be_postcode = is_long and (not is_beside or bool(before.strip()))
                 forms[form] = min(forms.get(form, (True, True)), (not is_beside, may_be_postcode))

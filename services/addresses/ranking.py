@@ -344,7 +344,9 @@ def _explain_text(text: str, candidate: Candidate, country: str) -> _Explanation
 
     # The house number.
     has_houses = candidate.kind in (STREET, HOUSE)
-    number = find_house_number(text, unexplained, candidate.house_number) if has_houses else ""
+    area = {*to_terms(candidate.area), *to_terms(candidate.context)}
+    area |= {postcode for postcode, is_in_city in candidate.city_postcodes.items() if is_in_city}
+    number = find_house_number(text, unexplained, candidate.house_number, area) if has_houses else ""
     for term in to_terms(number):
         unexplained.remove(term)
 

@@ -83,13 +83,13 @@ _REWRITES = (
 _ADDRESS_REWRITES = (
     (re.compile(r"(?<=\w\w)str(?![a-z])"), "strasse"),  # Hauptstr.
     (re.compile(r"(?<=\w\w\w)pl\b"), "platz"),
-    (re.compile(r"(?<=[a-z]{4})(?=\d)|(?<=\bno)(?=\d)"), " "),  # Lindenweg5, nº5
+    (re.compile(r"(?<=[a-z]{3})(?=\d)|(?<=\bno|\bau)(?=\d)"), " "),  # Lindenweg5, nº5, Obere Au5
     (re.compile(r"(a|o|(?<![aeq])u)e(?=[a-z])"), r"\1"),  # König, Koenig and Konig
     (re.compile(r"\b([a-z]{1,2}\d[a-z\d]?) (\d[a-z]{2})\b"), r"\1\2"),  # CB1 2AB
     (re.compile(r"\bad (?=\d00\b)"), "ad"),  # AD 500
 )
-# The country before a postcode, as in D-01067, the end of a ZIP+4 code, and the sign before a house number.
-_IGNORED = re.compile(r"\b[A-Z]{1,2}-(?=\d{4})|(?<=\b\d{5})-\d{4}\b|\b[nN]°")
+# The country before a postcode (D-01067, FL 9495 Triesen), the end of a ZIP+4 code, and the sign before a house number.
+_IGNORED = re.compile(r"\b[A-Za-z]{1,2}-(?=\d{4})|^[A-Z]{2} ?(?=\d{4,5},? )|(?<=\b\d{5})-\d{4}\b|\b[nN]°")
 # The type of street at the end of a compound.
 _ENDING = re.compile(r"(?<=..)(strasse|straat|gasse|platz|allee|weg|ring|damm|ufer|laan)\Z")
 # 01067, AD500, 1012AB or CB12AB.

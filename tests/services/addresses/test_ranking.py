@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
-from services.addresses.ranking import HOUSE, Candidate, find_clear_match, match_candidate, rank_candidates
+from services.addresses.parsing import split_note
+from services.addresses.ranking import HOUSE, STREET, Candidate, find_clear_match, match_candidate, rank_candidates
 
 
 @pytest.mark.parametrize(
@@ -39,3 +42,51 @@ def test_a_number_after_a_slash_is_a_door_unless_the_map_has_it_as_a_house(writt
     ]
     found = find_clear_match(rank_candidates(f"Ring {written}, Krems", houses, [True] * 3, None))
     assert (found.candidate.house_number, found.note) == (house, note)
+
+
+POSTCODES = st.integers(1000, 99_999).map(str) | st.just("01067")
+NUMBERS = st.builds("{}{}".format, st.integers(1, 999), st.sampled_from(["", "a", "b"]))
+
+
+def find_house(text: str, street: str, numbers: list[str], area: str) -> tuple[int, str, str]:
+    """Return the kind, house number and note of the clear match among a street and its houses."""
+    candidates = [
+        Candidate(
+            kind=HOUSE if number else STREET, names=[street], house_number=number, area=area, context="", point=(0, 0)
+        )
+        for number in ["", *numbers]
+    ]
+    address, note = split_note(text)
+    found = find_clear_match(rank_candidates(address, candidates, [True] * len(candidates), None))
+    assert found is not None
+    return found.candidate.kind, found.candidate.house_number, note + found.note
+
+
+@given(
+    prefix=st.sampled_from(["", "FL-", "fl-", "D-", "FL ", "FL", "CH "]),
+    postcode=POSTCODES,
+    city=st.sampled_from([" Triesen, ", " Triesen ", ", Triesen, ", ", ", " "]),
+    street=st.sampled_from(["Im Sand", "Landstraße", "Alter Weg", "Obere Au", "Rue du Pré"]),
+    space=st.sampled_from(["", " "]),
+    number=NUMBERS | st.just(""),
+    is_on_map=st.booleans(),
+    map_has_postcode=st.booleans(),
+)
+def test_a_leading_postcode_is_never_the_house_number(
+    prefix, postcode, city, street, space, number, is_on_map, map_has_postcode
+) -> None:
+    is_house = is_on_map and bool(number)
+    # Without a city or the map's postcode, the text could be an American address.
+    area = f"{postcode} Triesen" if map_has_postcode or "Triesen" not in city else "Triesen"
+    text = f"{prefix}{postcode}{city}{street}{space}{number}"
+    assert find_house(text, street, [number] if is_house else [], area) == (HOUSE if is_house else STREET, number, "")
+
+
+@given(
+    number=st.integers(1000, 20_000).map(str),
+    form=st.sampled_from(["{} Main Street", "{}, Main St", "{} Main St, York", "{} Main St York PA 21201"]),
+    is_on_map=st.booleans(),
+)
+def test_a_long_number_before_the_street_is_the_house_number(number, form, is_on_map) -> None:
+    found = find_house(form.format(number), "Main Street", [number] if is_on_map else [], "21201 York")
+    assert found == (HOUSE if is_on_map else STREET, number, "")

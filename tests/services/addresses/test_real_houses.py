@@ -22,6 +22,7 @@ from tests.support.data import require_data
 GERMAN = (
     "{street} {number}, {city}",
     "{postcode} {city}, {short} {number}",
+    "{postcode} {city}, {street}{number}",
     "{street} {number}/3, {postcode} {city}",
     "{short} {number}/3/12, {city}",
     "Anna Berger, {street} {number}/Top 3, {postcode} {city}",
