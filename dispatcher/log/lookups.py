@@ -8,14 +8,15 @@ from datetime import datetime, timedelta
 
 import asyncpg
 
+from dispatcher.explain.timeline.subjects import POLICY_HISTORY_ID
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END, to_sql_time
 from dispatcher.money.accounts import TRANSFERS
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.oversight_service_pb2 import PolicyPublication
 from gig.v1.webhook_service_pb2 import Webhook
 
 # --- Records of people
@@ -336,10 +337,19 @@ async def fetch_history(
     return [events_pb.Event.FromString(row["body"]) for row in rows]
 
 
-async def fetch_file_policy(pool: asyncpg.Pool, market_id: str, file_id: str) -> policy_pb.Policy:
-    """Return the policy that was last published from a file, or else the market's first policy."""
-    event = events_pb.Event.FromString(await pool.fetchval(query("policy_of_file"), market_id, file_id))
-    return event.policy_set.policy if event.HasField("policy_set") else event.policy_announced.policy
+async def fetch_policy_history(pool: asyncpg.Pool, market_id: str, file_id: str) -> list[PolicyPublication]:
+    """Return the market's first policy and the indexed publications, oldest first.
+
+    Version 0.3.0 indexed none. Version 0.4.0 indexed those from a file, of which this returns those of ``file_id``.
+    """
+    history = []
+    for row in await pool.fetch(query("policy_history"), market_id, [POLICY_HISTORY_ID, file_id]):
+        event = events_pb.Event.FromString(row["body"])
+        body = event.policy_set if event.HasField("policy_set") else event.policy_announced
+        history.append(PolicyPublication(policy=body.policy, file_id=body.file_id))
+        if event.HasField("policy_announced"):
+            history[-1].policy.ClearField("version")
+    return history
 
 
 async def list_webhooks(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[Webhook]:

@@ -6,6 +6,8 @@ was published meanwhile.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any
 
 import tomlkit
@@ -18,7 +20,10 @@ from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import diff_policies
 from dispatcher.policy.loading import ROW_KEYS
 from dispatcher.policy.overrides import Tables, is_amount
-from gig.v1.policy_pb2 import Policy
+from gig.v1.oversight_service_pb2 import PolicyPublication
+from gig.v1.policy_pb2 import Policy, TravelPolicy
+
+_TRAVEL_MODELS = frozenset(field.name for field in TravelPolicy.DESCRIPTOR.oneofs_by_name["model"].fields)
 
 # --- Compare and merge
 
@@ -26,6 +31,42 @@ from gig.v1.policy_pb2 import Policy
 def find_undone_changes(base: Policy, ours: Policy, theirs: Policy) -> list[tuple[str, str, str, str]]:
     """Return their changes that our policy lacks: path, their value, our value, meaning."""
     return diff_policies(merge_policies(base, theirs, ours), ours, with_labels=True)
+
+
+def find_base(history: Sequence[PolicyPublication], file_id: str) -> int:
+    """Return the index of the last publication from a file's path, or else that of the market's first policy."""
+    return max((index for index, entry in enumerate(history) if entry.file_id == file_id), default=0)
+
+
+def find_conflicts(
+    history: Sequence[PolicyPublication], file_id: str, merged: Policy, latest: Policy, *, has_gaps: bool
+) -> list[tuple[str, str, str, str]]:
+    """Return where a merged file may overwrite a value that its author has not seen: path, that value, ours, meaning.
+
+    Files are moved, copied and restored, so a path only suggests the base. A change is safe only if it conflicts with
+    none of the publications from which the file may have been edited.
+
+    Args:
+        history: The market's publications, oldest first.
+        file_id: Identifies the file's path.
+        merged: The result of ``merge_policies`` for the file, with the base from ``find_base``.
+        latest: The announced policy, or else the one in force.
+        has_gaps: Whether publications are missing from the history.
+    """
+    start = find_base(history, file_id)
+    if has_gaps and not start:
+        return diff_policies(latest, merged, with_labels=True)
+
+    # The file may have been published from another path since. If its path is new, even without any path.
+    bases = [entry.policy for entry in history[start:] if entry.file_id or not start]
+    rows = [row for base in bases for row in find_undone_changes(base, merged, latest)]
+
+    # An old copy that is restored to the same path brings back values that others have replaced.
+    for before, after in pairwise(history):
+        if after.file_id != file_id:
+            reverted = merge_policies(after.policy, latest, before.policy)
+            rows += diff_policies(merge_policies(reverted, merged, latest), merged, with_labels=True)
+    return list(dict.fromkeys(rows))
 
 
 def merge_policies(base: Policy, ours: Policy, theirs: Policy) -> Policy:
@@ -62,16 +103,35 @@ def _merge(base: Any, ours: Any, theirs: Any, path: str) -> Any:
 
     if isinstance(ours, dict):
         paths = {name: f"{path}.{name}".removeprefix(".") for name in ours | theirs}
-        return _merge_entries(base or {}, ours, theirs, paths)
+        merged = _merge_entries(base or {}, ours, theirs, paths)
+        if path == "travel" and len(_TRAVEL_MODELS & merged.keys()) > 1:  # a policy has only one model
+            return {name: value for name, value in merged.items() if name in ours or name not in _TRAVEL_MODELS}
+        return merged
     if path not in ROW_KEYS:
         return ours
 
     base, ours, theirs = (
         {tuple(map(row.get, ROW_KEYS[path])): row for row in rows or ()} for rows in (base, ours, theirs)
     )
-    # The first row that fits a job counts, so keep the order of the side that has added or moved rows.
-    keys = theirs | ours if list(ours) == list(base) else ours | theirs
+    keys = _merge_order(list(base), list(ours), list(theirs))
     return list(_merge_entries(base, ours, theirs, dict.fromkeys(keys, path)).values())
+
+
+def _merge_order(base: list[Any], ours: list[Any], theirs: list[Any]) -> list[Any]:
+    """Return the keys of both sides' rows, in the order of the side that has moved rows.
+
+    The first row that fits a job counts, so a row that only the other side has stays before its successor.
+    """
+    has_moved = [key for key in ours if key in base] != [key for key in base if key in ours]
+    keys, others = (list(ours), theirs) if has_moved else (list(theirs), ours)
+
+    position = len(keys)
+    for key in reversed(others):
+        if key in keys:
+            position = keys.index(key)
+        else:
+            keys.insert(position, key)
+    return keys
 
 
 def _merge_entries(base: Tables, ours: Tables, theirs: Tables, paths: dict[Any, str]) -> Tables:

@@ -22,6 +22,8 @@ _IdReader = Callable[[Any], Sequence[str]]
 # Longer words are cut. PostgreSQL allows 2,046 bytes.
 MAX_WORD_LENGTH = 100
 WORD = re.compile(r"\w+")
+# The key of the policy's history among those of jobs. It is not a valid job id.
+POLICY_HISTORY_ID = "#policy"
 
 
 # --- Jobs and people
@@ -59,9 +61,9 @@ _JOB_READERS: dict[str, _IdReader] = require_known_keys(
         "series_created": lambda body: (body.series.series_id,),
         "series_changed": lambda body: (body.series.series_id,),
         "series_ended": lambda body: (body.series.series_id,),
-        # So has a policy file.
-        "policy_set": lambda body: (body.file_id,),
-        "policy_announced": lambda body: (body.file_id,),
+        # So has the policy. The first policy needs no index, because it is always the second event.
+        "policy_set": lambda body: (POLICY_HISTORY_ID,) if body.policy.version > 1 else (),
+        "policy_announced": lambda _body: (POLICY_HISTORY_ID,),
         "round_settled": lambda body: body.newly_planned_job_ids,
         "contact_lost": lambda body: body.job_ids,
         "progress_flagged": lambda body: (body.flag.job_id,),

@@ -128,7 +128,10 @@ WHERE rewind.last_sequence < $2
 ORDER BY rewind.last_sequence DESC
 LIMIT 10
 
--- name: policy_of_file
--- The last event that has published the file $2, or else the second event, which sets the first policy.
+-- name: policy_history
+-- The second event, which sets the first policy, and the events under the keys $2.
 SELECT body FROM event
-WHERE market_id = $1 AND sequence = (SELECT coalesce(max(sequence), 2) FROM job_history WHERE market_id = $1 AND job_id = $2)
+WHERE market_id = $1 AND sequence IN (
+    SELECT 2 UNION SELECT sequence FROM job_history WHERE market_id = $1 AND job_id = ANY ($2::text[])
+)
+ORDER BY sequence

@@ -24,12 +24,12 @@ from dispatcher.explain.guarantees import describe_doubtful_rates
 from dispatcher.explain.policy_document import format_policy_document
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.document import diff_policies, list_parameters
-from dispatcher.policy.merging import find_undone_changes, merge_policies, write_changes
+from dispatcher.policy.merging import find_conflicts, merge_policies, write_changes
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.oversight_service_pb2 import ComparePolicyRequest, SetPolicyRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
-from services.cli.failures import FAILED, USAGE, fail
+from services.cli.failures import FAILED, fail
 from services.cli.operate.finding import to_dict
 from services.cli.output import print_table
 
@@ -109,7 +109,10 @@ def publish(
     update: Annotated[
         bool, typer.Option("--update", help="First copy the changes made elsewhere into the file.")
     ] = False,
-    overwrite: Annotated[bool, typer.Option("--overwrite", help="Undo the changes made elsewhere.")] = False,
+    overwrite: Annotated[
+        bool,
+        typer.Option("--overwrite", help="Undo the changes made elsewhere. With --update, only conflicts."),
+    ] = False,
     as_json: options.Json = False,
 ) -> None:
     """Publish a policy on a running server.
@@ -119,10 +122,8 @@ def publish(
     names no time zone keeps the market's.
 
     A file is refused if it would undo a change made elsewhere: at the desk, by a call, or with another file.
+    --update merges these changes, but publishes nothing if the file has changed the same parameter.
     """
-    if update and overwrite:
-        fail("set only one of --update and --overwrite", USAGE)
-
     new = policies.load(name)
     file_id = "" if name in policies.preset_names() else _compute_file_id(Path(name))
     with server.client(changes=True) as client:
@@ -132,13 +133,19 @@ def publish(
         new.time_zone = time_zone or new.time_zone or latest.time_zone or old.time_zone
         policies.validate_policy(new, name)
 
-        if file_id and not overwrite and new.currency_code == old.currency_code:  # the market refuses another currency
-            base = client.call(ComparePolicyRequest(file_id=file_id)).file_policy
-            if rows := find_undone_changes(base, new, latest):
-                _show_undone_changes(name, rows)
+        # The market rejects another currency.
+        if file_id and (update or not overwrite) and new.currency_code == old.currency_code:
+            past = client.call(ComparePolicyRequest(file_id=file_id))
+            merged = merge_policies(past.file_policy, new, latest)
+            if not overwrite:
+                conflicts = find_conflicts(past.history, file_id, merged, latest, has_gaps=past.history_has_gaps)
+                _reject_conflicts(name, conflicts)
+
+            if rows := diff_policies(merged, new, with_labels=True):
+                _show_rows(f"{name} is missing changes that were made elsewhere:", rows)
                 if not update:
                     _confirm_update(name, can_ask=not (dry_run or as_json))
-                new = _update_file(name, new, merge_policies(base, new, latest), dry_run=dry_run)
+                new = _update_file(name, new, merged, dry_run=dry_run)
 
         if dry_run:
             _show_difference(old, new, as_json)
@@ -166,8 +173,19 @@ def _compute_file_id(path: Path) -> str:
     return hashlib.sha256(bytes(path.resolve())).hexdigest()
 
 
-def _show_undone_changes(name: str, rows: list[tuple[str, str, str, str]]) -> None:
-    typer.echo(f"{name} lacks changes that were made elsewhere:", err=True)
+def _reject_conflicts(name: str, rows: list[tuple[str, str, str, str]]) -> None:
+    """List the conflicts and end the command, if there are any."""
+    if rows:
+        _show_rows(f"{name} conflicts with changes that were made elsewhere, or may have been:", rows)
+        text = (
+            "nothing is published. To keep a value of the market, write it into the file. "
+            "To publish the file's values of these parameters, add --update --overwrite"
+        )
+        fail(text, FAILED)
+
+
+def _show_rows(title: str, rows: list[tuple[str, str, str, str]]) -> None:
+    typer.echo(title, err=True)
     for path, theirs, ours, _ in rows:
         typer.echo(f"  {path}: {theirs or 'not set'} in the market, {ours or 'not set'} in the file", err=True)
 
@@ -193,7 +211,7 @@ def _update_file(name: str, old: policy_pb.Policy, new: policy_pb.Policy, *, dry
 
     if not dry_run:
         Path(name).write_text(text, "utf-8")
-        typer.echo(f"{name} now has them, except for parameters that you have edited yourself.", err=True)
+        typer.echo(f"{name} now has these changes.", err=True)
     return new
 
 

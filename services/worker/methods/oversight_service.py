@@ -17,6 +17,7 @@ from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import diff_policies
+from dispatcher.policy.merging import find_base
 from geo.zones.documents import BYTE_ORDER_MARK, MAX_LISTED_VIOLATIONS
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -100,9 +101,10 @@ class OversightService:
         response = await asyncio.to_thread(compare)
         if request.file_id:
             pool = await self._runtime.current_tables()
-            response.file_policy.CopyFrom(
-                await lookups.fetch_file_policy(pool, self._runtime.market_id, request.file_id)
-            )
+            history = await lookups.fetch_policy_history(pool, self._runtime.market_id, request.file_id)
+            response.history.extend(history)
+            response.history_has_gaps = not {entry.policy.version for entry in history} >= {*range(1, current.version)}
+            response.file_policy.CopyFrom(history[find_base(history, request.file_id)].policy)
         return response
 
     async def set_policy(self, call: Call[oversight_pb.SetPolicyRequest]) -> oversight_pb.SetPolicyResponse:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import WrongState
+from dispatcher.core.messages import copy_message
 from dispatcher.market import queries
-from dispatcher.policy.merging import find_undone_changes, merge_policies, write_changes
-from gig.v1.oversight_service_pb2 import SetPolicyRequest
+from dispatcher.policy.merging import find_base, find_conflicts, find_undone_changes, merge_policies, write_changes
+from gig.v1.oversight_service_pb2 import PolicyPublication, SetPolicyRequest
 from gig.v1.policy_pb2 import Policy
+from tests.sizes import costly
 from tests.support.kit import MarketHarness
 
 FILE = """\
@@ -72,6 +74,116 @@ def test_if_both_have_changed_a_parameter_it_is_shown_and_a_merge_keeps_ours() -
     theirs = load([("base = 600", "base = 650")])
     assert [row[:3] for row in find_undone_changes(BASE, ours, theirs)] == [("fares[0].base", "$6.50", "$7.00")]
     assert merge_policies(BASE, ours, theirs) == ours
+
+
+def update(history: list[PolicyPublication], ours: Policy, path: str = "here") -> tuple[Policy, set[str]]:
+    """Return the merged policy and the parameters in conflict."""
+    latest = history[-1].policy
+    merged = merge_policies(history[find_base(history, path)].policy, ours, latest)
+    return merged, {row[0] for row in find_conflicts(history, path, merged, latest, has_gaps=False)}
+
+
+PARAMETERS = ("tax_basis_points", "employment.hourly_wage", "fares[0].base")
+VALUES = st.tuples(*[st.sampled_from((600, 700, 800))] * len(PARAMETERS))
+
+
+def with_values(values: tuple[int, ...]) -> Policy:
+    edited = copy_message(BASE)
+    edited.tax_basis_points, edited.employment.hourly_wage, edited.fares[0].base = values
+    return edited
+
+
+def to_history(publications: list[tuple[str, tuple[int, ...]]]) -> list[PolicyPublication]:
+    return [PolicyPublication(file_id=path, policy=with_values(values)) for path, values in publications]
+
+
+@costly()
+@given(base=VALUES, ours=VALUES, theirs=VALUES, is_published=st.booleans())
+def test_an_update_is_a_three_way_merge_of_each_parameter(base, ours, theirs, is_published) -> None:
+    merged, conflicts = update(
+        to_history([("", base), *[("here", base)] * is_published, ("", theirs)]), with_values(ours)
+    )
+
+    rows = list(zip(base, ours, theirs, strict=True))
+    assert conflicts == {name for name, row in zip(PARAMETERS, rows, strict=True) if len(set(row)) == 3}
+    assert merged == with_values(tuple(their if our == old else our for old, our, their in rows))
+
+
+@costly()
+@given(
+    first=VALUES,
+    later=st.lists(st.tuples(st.sampled_from(("", "elsewhere")), VALUES), min_size=1, max_size=3),
+    ours=VALUES,
+)
+@example(first=(600,) * 3, later=[("elsewhere", (700,) * 3), ("", (600,) * 3)], ours=(700,) * 3)
+def test_a_file_at_a_new_path_silently_replaces_only_values_that_nobody_has_changed(first, later, ours) -> None:
+    merged, conflicts = update(to_history([("", first), *later]), with_values(ours))
+
+    for index, name in enumerate(PARAMETERS):
+        past = [first[index], *(values[index] for _, values in later)]
+        is_edit = ours[index] not in (first[index], past[-1])
+        assert (name in conflicts) == (is_edit and len(set(past)) > 1)
+    assert merged == with_values(
+        tuple(new if our == old else our for old, our, new in zip(first, ours, later[-1][1], strict=True))
+    )
+
+
+@pytest.mark.parametrize(
+    ("publications", "ours", "is_conflict"),
+    [
+        pytest.param([("here", 700), ("", 800), ("", 700)], 900, False, id="the desk has reverted its edit"),
+        pytest.param([("here", 700), ("", 800), ("here", 800)], 900, False, id="an edit after an update"),
+        pytest.param([("here", 700), ("", 800), ("here", 800)], 700, True, id="an old copy is restored"),
+        pytest.param([("here", 700), ("here", 800)], 700, False, id="the file reverts its own edit"),
+        pytest.param([("here", 700), ("elsewhere", 800), ("", 700)], 900, True, id="moved away and back"),
+    ],
+)
+def test_a_known_path_is_trusted_only_as_far_as_the_history_allows(publications, ours, is_conflict) -> None:
+    history = to_history([(path, (600, 600, fare)) for path, fare in [("", 600), *publications]])
+    assert update(history, with_values((600, 600, ours)))[1] == ({"fares[0].base"} if is_conflict else set())
+
+
+def with_fares(rows: dict[str, int]) -> Policy:
+    edited = copy_message(BASE)
+    del edited.fares[:]
+    for name, amount in rows.items():
+        edited.fares.add(kind="JOB_KIND_DELIVERY", name=name, base=amount)
+    return edited
+
+
+FARES = st.lists(st.tuples(st.sampled_from("abcd"), st.sampled_from((600, 700, 800))), min_size=1).map(dict)
+
+
+@costly()
+@given(base=FARES, ours=FARES, theirs=FARES)
+@example(base={"a": 600}, ours={"b": 600, "a": 600}, theirs={"c": 600, "a": 600})
+@example(base={"a": 600, "b": 600}, ours={"a": 600, "c": 600, "b": 700}, theirs={"b": 600, "a": 600})
+def test_rows_are_merged_by_their_keys_and_keep_the_order_that_the_desk_chose(base, ours, theirs) -> None:
+    history = [PolicyPublication(policy=with_fares(rows)) for rows in (base, theirs)]
+    merged, conflicts = update(history, with_fares(ours))
+
+    def has_moved(rows: dict[str, int]) -> bool:
+        return [name for name in rows if name in base] != [name for name in base if name in rows]
+
+    amounts = {name: (base.get(name), ours.get(name), theirs.get(name)) for name in "abcd"}
+    if any(len(set(row)) == 3 for row in amounts.values()):
+        assert conflicts
+        return
+
+    expected = {name: their if our == old else our for name, (old, our, their) in amounts.items()}
+    result = {fare.name: fare.base for fare in merged.fares}
+    assert result == {name: amount for name, amount in expected.items() if amount}
+    if not has_moved(ours):
+        assert not conflicts
+        assert [name for name in result if name in theirs] == [name for name in theirs if name in result]
+
+
+def test_another_travel_model_conflicts_with_an_edit_of_the_old_one() -> None:
+    edited = policy.apply_changes(BASE, "travel.straight_line.circuity = 1.5")
+    replaced = copy_message(BASE)
+    replaced.travel.roads.speed_factors.append(0.9)
+    for ours, theirs in ((edited, replaced), (replaced, edited)):
+        assert update([PolicyPublication(policy=BASE), PolicyPublication(policy=theirs)], ours)[1]
 
 
 @pytest.mark.parametrize("notice_s", [0, 86_400])

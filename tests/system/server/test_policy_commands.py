@@ -10,6 +10,8 @@ from importlib import resources
 import pytest
 from typer.testing import CliRunner, Result
 
+from dispatcher.log.store import open_pool
+from gig.client import AsyncOperatorClient, Server
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.load_generator.processes.server import ServerProcess
 from services.cli.main import app
@@ -173,3 +175,41 @@ async def test_a_file_undoes_changes_made_elsewhere_only_on_purpose(postgres, tm
         ours.write_text(ours.read_text("utf-8").replace("1600", "1500"), "utf-8")
         await publish(ours)
         assert await get_values() == (810, 1500)
+
+
+@pytest.mark.parametrize("path", ["same", "moved", "moved, history not indexed"])
+async def test_an_update_publishes_nothing_if_both_sides_have_changed_a_parameter(postgres, tmp_path, path) -> None:
+    file = tmp_path / "policy.toml"
+    file.write_text('extends = "plain"\ntax_basis_points = 700\n', "utf-8")
+
+    async with serving(postgres) as server:
+
+        async def publish(*options: str) -> Result:
+            return await run("publish", str(file), "--operator", "olu", *at(server), *options)
+
+        token = server.wallet.token("operator", "olu")
+        async with AsyncOperatorClient(Server(server.target), "olu", token) as desk:
+            assert (await publish()).exit_code == 0
+            edited = (await desk.policy()).policy
+            edited.tax_basis_points = 887  # as in the first policy
+            edited.employment.hourly_wage = 1500
+            await desk.set_policy(edited)
+
+            file.write_text(text := 'extends = "plain"\ntax_basis_points = 900\n', "utf-8")
+            if path != "same":
+                file = file.rename(tmp_path / "moved.toml")
+            if path == "moved, history not indexed":
+                await desk.call(oversight_pb.ComparePolicyRequest(file_id="any"))  # waits for the projections
+                async with await open_pool(server.settings.database_url, size=1) as pool:
+                    await pool.execute("DELETE FROM job_history")
+
+            for options in ((), ("--update",), ("--update", "--dry-run")):
+                rejected = await publish(*options)
+                assert (rejected.exit_code, file.read_text("utf-8")) == (1, text)
+                assert "tax_basis_points: 8.87 % in the market, 9 % in the file" in rejected.stderr
+                assert "hourly_wage" not in rejected.stderr
+            assert (await desk.policy()).policy.version == 3
+
+            assert (await publish("--update", "--overwrite")).exit_code == 0
+            published = (await desk.policy()).policy
+            assert (published.tax_basis_points, published.employment.hourly_wage) == (900, 1500)
