@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 from tests.deploy.manifests import ROOT
 
@@ -22,3 +23,31 @@ def test_the_sources_of_every_package_reach_the_build() -> None:
     assert packages is not None
     sent = (ROOT / ".dockerignore").read_text("utf-8").splitlines()
     assert {f"!{name}" for name in re.findall(r'"(\w+)"', packages[1])} <= set(sent)
+
+
+def is_ignored(path: Path) -> bool:
+    """Apply .dockerignore: the last pattern that matches a path or one of its parents decides."""
+    ignored = False
+    for line in (ROOT / ".dockerignore").read_text("utf-8").splitlines():
+        pattern = line.removeprefix("!").strip("/")
+        if not pattern or pattern.startswith("#"):
+            continue
+
+        # A pattern is anchored at the root of the build context, unless it starts with **.
+        pattern = pattern.removeprefix("**/") if pattern.startswith("**/") else f"/{pattern}"
+        if any(Path("/", part).match(pattern) for part in (path, *path.parents[:-1])):
+            ignored = not line.startswith("!")
+    return ignored
+
+
+def test_every_copy_source_exists_and_survives_the_ignore_file() -> None:
+    text = (ROOT / "deploy/Containerfile").read_text("utf-8").replace("\\\n", " ")
+    copies = [line.split()[1:-1] for line in text.splitlines() if line.startswith("COPY ") and "--from" not in line]
+    sources = {word for words in copies for word in words if not word.startswith("--")} - {"."}
+    assert sources
+    assert is_ignored(Path("tests/conftest.py"))
+
+    for source in sources:
+        paths = [path.relative_to(ROOT) for path in ROOT.glob(source)]
+        assert paths, f"{source} does not exist"
+        assert not any(map(is_ignored, paths)), f".dockerignore excludes {source}"
