@@ -14,14 +14,16 @@
 from __future__ import annotations
 
 import hashlib
+import os
 from collections.abc import Collection
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import NamedTuple
+from typing import Annotated, Literal, NamedTuple, get_args
 
-from pydantic import BaseModel
+from pydantic import AfterValidator, AwareDatetime, BaseModel, Field, ValidationError, field_validator
 
 from dispatcher.log.backup import BackupError
+from services.runtime.settings import MARKET
 
 MARKER = ".gig-backups"
 MANIFEST = "manifest.json"
@@ -37,6 +39,25 @@ NAME_PATTERN = "[0-9][0-9][0-9][0-9]-[0-9][0-9]-[0-9][0-9]T[0-9][0-9][0-9][0-9][
 KEEP_ALL = timedelta(days=1)
 # Erased data leaves the backups within this time.
 KEEP_DAILY = timedelta(days=30)
+
+# The settings that specify files. A restore may rewrite these in gig.toml, and no others.
+PathSetting = Literal[
+    "policy", "zones", "markets", "token_keys", "tls_certificate", "tls_key", "tls_client_ca", "roads", "map_tiles"
+]
+PATH_SETTINGS = get_args(PathSetting)
+
+
+def _check_saved_name(name: str) -> str:
+    """Return the name of a saved file. Raise ValueError unless it is a normalized path below market/ or data/."""
+    prefix, *parts = name.split("/")
+    if prefix not in (MARKET_FILES, DATA_FILES) or not parts or {"", ".", ".."} & {*parts} or "\0" in name:
+        raise ValueError(f"{name!r} is not a path below {MARKET_FILES}/ or {DATA_FILES}/")
+    return name
+
+
+SavedName = Annotated[str, AfterValidator(_check_saved_name)]
+# A checksum is also the name of a shared file.
+Checksum = Annotated[str, Field(pattern="^[0-9a-f]{64}$")]
 
 
 class SavedLog(BaseModel):
@@ -54,11 +75,11 @@ class Photo(NamedTuple):
     job_id: str
     sha256: str
     time: datetime
-    checksum: str
+    checksum: Checksum
 
 
 class Manifest(BaseModel):
-    """What a backup holds.
+    """The contents of a backup. Every name that a restore uses as a path is validated here.
 
     Attributes:
         version: The version of gig-dispatch that wrote it.
@@ -70,15 +91,22 @@ class Manifest(BaseModel):
         paths: For each setting that names a file, the name under which it is saved.
     """
 
-    time: datetime
+    time: AwareDatetime
     version: str
     migration: int
     pg_dump: int
-    logs: dict[str, SavedLog]
-    files: dict[str, str]
-    shared_files: dict[str, str]
-    paths: dict[str, str]
+    logs: dict[Annotated[str, Field(pattern=MARKET)], SavedLog] = Field(min_length=1)
+    files: dict[Literal["database.dump"] | SavedName, Checksum]
+    shared_files: dict[SavedName, Checksum]
+    paths: dict[PathSetting, SavedName]
     photos: list[Photo]
+
+    @field_validator("files")
+    @classmethod
+    def _require_dump(cls, files: dict[str, str]) -> dict[str, str]:
+        if DUMP not in files:
+            raise ValueError(f"{DUMP} is not listed")
+        return files
 
     @property
     def shared_checksums(self) -> set[str]:
@@ -121,20 +149,33 @@ def parse_backup_time(backup: Path) -> datetime:
 
 
 def compute_checksum(file: Path) -> str:
-    """Return the SHA-256 of a file, or an empty string if there is no such file."""
-    if not file.is_file():
-        return ""
+    """Return the SHA-256 of a file."""
     with file.open("rb") as content:
         return hashlib.file_digest(content, "sha256").hexdigest()
 
 
+def is_intact(folder: Path, name: str, checksum: str) -> bool:
+    """Return whether a folder contains a regular file with this name and SHA-256."""
+    return _is_regular_file(folder, name) and compute_checksum(folder / name) == checksum
+
+
+def _is_regular_file(folder: Path, name: str) -> bool:
+    """Return whether a file exists, and no part of its name is a symbolic link, which could lead out of the folder."""
+    file = folder.resolve() / name
+    return file.is_file() and os.path.realpath(file) == str(file)
+
+
 def read_manifest(backup: Path) -> Manifest | None:
-    """Return the manifest of a backup, or None if it is damaged or missing."""
-    checksum = compute_checksum(backup / MANIFEST)
-    checksum_file = backup / MANIFEST_CHECKSUM
-    if not checksum or not checksum_file.is_file() or checksum_file.read_bytes() != checksum.encode():
+    """Return the manifest of a backup, or None if it is missing, damaged or invalid."""
+    if not _is_regular_file(backup, MANIFEST_CHECKSUM):
         return None
-    return Manifest.model_validate_json((backup / MANIFEST).read_bytes())
+    if not is_intact(backup, MANIFEST, (backup / MANIFEST_CHECKSUM).read_text("utf-8-sig", errors="replace")):
+        return None
+
+    try:
+        return Manifest.model_validate_json((backup / MANIFEST).read_bytes())
+    except ValidationError:
+        return None
 
 
 def read_newest_manifest(folder: Path) -> Manifest | None:
@@ -147,7 +188,7 @@ def check_backup(backup: Path) -> Manifest:
     manifest = read_manifest(backup)
     damaged = [MANIFEST]
     if manifest is not None:
-        damaged = [name for name, checksum in manifest.files.items() if compute_checksum(backup / name) != checksum]
+        damaged = [name for name, checksum in manifest.files.items() if not is_intact(backup, name, checksum)]
         if not damaged:
             return manifest
 

@@ -1,12 +1,19 @@
-"""Restore the files and the database of a backup."""
+"""Restore the files and the database of a backup.
+
+A function with the argument ``undo`` registers there how to remove what it creates. The caller unwinds that stack if
+the restore fails.
+"""
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import os
 import re
 import shutil
 import tempfile
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping
+from contextlib import ExitStack, asynccontextmanager, suppress
 from pathlib import Path
 
 import asyncpg
@@ -15,16 +22,19 @@ import tomlkit
 from dispatcher.log.backup import BackupError
 from dispatcher.log.connecting import Connector
 from dispatcher.log.files import open_log, read_log, write_event
-from dispatcher.log.sql import load_migrations, query
+from dispatcher.log.sql import DATABASE_ERRORS, Connection, load_migrations, query, transaction
 from dispatcher.log.store import MIGRATION_LIMIT_S, RESTORING, LogReader, migrate
 from dispatcher.log.verification import LogVerifier
 from services.backups.dumps import load_dump
-from services.backups.folder import DATA_FILES, DUMP, MARKET_FILES, SHARED, Manifest, compute_checksum
+from services.backups.folder import DATA_FILES, DUMP, MARKET_FILES, SHARED, Manifest, compute_checksum, is_intact
 from services.backups.writing import fetch_logs
+from services.local.postgres import DATA_DIR_ENTRIES
 from services.local.postgres_programs import find_client_programs
 from services.runtime.progress import ProgressCallback
 from services.runtime.settings import FILE, Settings, resolve
 from services.worker.recovery.restoring import restore
+
+log = logging.getLogger(__name__)
 
 SETTINGS_FILE = f"{MARKET_FILES}/{FILE}"
 # The settings that say where the database is.
@@ -43,27 +53,78 @@ def find_damaged_files(backup: Path, manifest: Manifest) -> dict[str, str]:
     return {
         checksum: f"{shared / checksum} is damaged or missing: {subject} is lost"
         for checksum, subject in subjects.items()
-        if compute_checksum(shared / checksum) != checksum
+        if not is_intact(shared, checksum, checksum)
     }
 
 
 # --- Files
 
 
-def restore_settings(backup: Path, manifest: Manifest, settings: Settings) -> Settings:
+def _remove_on_failure(path: Path, undo: ExitStack) -> None:
+    """Register the removal of a path that is about to be created, and of its new parents. Existing ones stay."""
+    for parent in reversed(path.parents):
+        if not os.path.lexists(parent):
+            undo.callback(_remove, parent, Path.rmdir)
+    if not os.path.lexists(path):
+        undo.callback(_remove, path, _remove_tree)
+
+
+def _remove(path: Path, remove: Callable[[Path], None]) -> None:
+    # The path may never have been created, and an error here would hide why the restore failed.
+    with suppress(OSError):
+        remove(path)
+
+
+def _remove_tree(path: Path) -> None:
+    if path.is_dir():
+        shutil.rmtree(path)
+    else:
+        path.unlink()
+
+
+def track_embedded_database(settings: Settings, undo: ExitStack) -> None:
+    """Register the removal of the files that starting the embedded PostgreSQL will create, if the settings use it."""
+    if not settings.database_url:
+        for name in DATA_DIR_ENTRIES:
+            _remove_on_failure(settings.data_dir / name, undo)
+
+
+def _copy_new_file(source: Path, target: Path, undo: ExitStack) -> None:
+    """Copy a file to a path that does not exist. It appears there only when it is complete."""
+    _remove_on_failure(target, undo)
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=target.parent, suffix=".unfinished") as scratch:
+        draft = Path(scratch, target.name)
+        draft.touch(0o600)
+        shutil.copyfile(source, draft).rename(target)
+
+
+def restore_settings(backup: Path, manifest: Manifest, settings: Settings, undo: ExitStack) -> Settings:
     """Write the backup's file of settings into the current folder, unless there is one, and return the new settings.
 
     The file gets the options that say where the database is. It names the backup's markets, and the restored copy of
     each file that this machine lacks.
+
+    Raises:
+        BackupError: The backup's settings would place the data directory outside the current folder.
     """
     if settings.file or SETTINGS_FILE not in manifest.files:
         return settings
 
     file = Path(FILE)
-    file.touch(0o600)
-    shutil.copyfile(backup / SETTINGS_FILE, file)
+    if os.path.lexists(file):
+        raise BackupError(f"{file} exists, but is not a file: restore in an empty folder")
+
+    _copy_new_file(backup / SETTINGS_FILE, file, undo)
     flags = {name: getattr(settings, name) for name in LOCATIONS if settings.origin(name) == "flag"}
     saved = resolve(flags, file)
+    if saved.origin("data_dir").startswith("file") and not Path(os.path.abspath(saved.data_dir)).is_relative_to(
+        Path.cwd()
+    ):
+        raise BackupError(
+            f"the backup's {FILE} sets data_dir to {saved.data_dir}, which is outside this folder: choose where to "
+            "restore it with --data-dir"
+        )
 
     changes = {name: str(value) for name, value in flags.items()}
     if not saved.markets and manifest.logs.keys().isdisjoint(saved.market):
@@ -83,30 +144,109 @@ def restore_settings(backup: Path, manifest: Manifest, settings: Settings) -> Se
 
 def locate_file(name: str, settings: Settings) -> Path:
     """Return where a file of a backup belongs."""
-    prefix, *parts = Path(name).parts
-    market_folder = settings.file.parent if settings.file else Path()
-    root = settings.data_dir if prefix == DATA_FILES else market_folder
-    return root.joinpath(*parts)
+    prefix, _, path = name.partition("/")
+    return _get_root(prefix, settings) / path
 
 
-def restore_files(backup: Path, manifest: Manifest, settings: Settings, damaged: Mapping[str, str]) -> Iterator[str]:
-    """Write the files that do not exist, and yield a warning for each that exists with another content."""
-    for name, checksum in (manifest.files | manifest.shared_files).items():
-        if name in (DUMP, SETTINGS_FILE) or checksum in damaged:
+def _get_root(prefix: str, settings: Settings) -> Path:
+    if prefix == DATA_FILES:
+        return settings.data_dir
+    return settings.file.parent if settings.file else Path()
+
+
+def restore_files(
+    backup: Path, manifest: Manifest, settings: Settings, damaged: Mapping[str, str], undo: ExitStack
+) -> Iterator[str]:
+    """Write the files that do not exist, and yield a warning for each that exists with another content.
+
+    Raises BackupError if a symbolic link would lead a file out of the market's folder or the data directory.
+    """
+    sources = {name: (backup / name, checksum) for name, checksum in manifest.files.items()}
+    for name, checksum in manifest.shared_files.items():
+        if checksum not in damaged:
+            sources[name] = backup.parent / SHARED / checksum, checksum
+
+    for name, (source, checksum) in sources.items():
+        if name in (DUMP, SETTINGS_FILE):
             continue
 
-        source = backup / name if name in manifest.files else backup.parent / SHARED / checksum
+        root = _get_root(name.partition("/")[0], settings)
         target = locate_file(name, settings)
-        if not target.exists():
-            target.parent.mkdir(parents=True, exist_ok=True)
-            draft = target.with_name(f"{target.name}.unfinished")
-            draft.touch(0o600)
-            shutil.copyfile(source, draft).rename(target)
-        elif compute_checksum(target) != checksum:
-            yield f"{target} stays as it is, but differs from the backup's {source}"
+        if os.path.lexists(target):
+            if not target.is_file() or compute_checksum(target) != checksum:
+                yield f"{target} stays as it is, but differs from the backup's {source}"
+        elif Path(os.path.realpath(target)).is_relative_to(root.resolve()):
+            _copy_new_file(source, target, undo)
+        else:
+            raise BackupError(f"a symbolic link leads {target} out of {root.resolve()}: restore in an empty folder")
 
 
 # --- The database
+
+
+@asynccontextmanager
+async def revert_database_on_failure(dsn: str, market_ids: Collection[str]) -> AsyncIterator[None]:
+    """If the block fails or is cancelled, remove the tables and those of these markets that it has added.
+
+    A restore takes many transactions, so it cannot simply roll back. Other restores into the database wait for the
+    block, so that none removes another's work.
+    """
+    connection = await Connector(dsn).connect()
+    try:
+        await connection.execute(query("lock_restores"))
+        old_objects = await _fetch_objects(connection)
+        new_ids = set(market_ids) - await _fetch_market_ids(connection)
+        try:
+            yield
+        except BaseException:
+            # Ctrl-C can end a child process first, and cancel this task only now.
+            reverting = asyncio.create_task(_revert_database(dsn, old_objects, new_ids))
+            with suppress(asyncio.CancelledError):
+                await asyncio.shield(reverting)
+            await reverting
+            raise
+    finally:
+        connection.terminate()
+
+
+async def _revert_database(dsn: str, old_objects: set[str], new_ids: set[str]) -> None:
+    """Delete the rows of the markets ``new_ids``. If no market is left, drop all objects except ``old_objects``."""
+    try:
+        connection = await Connector(dsn).connect()
+        try:
+            async with transaction(connection):
+                if await _fetch_market_ids(connection) & new_ids:
+                    for (table,) in await connection.fetch(query("market_tables"), _list_tables()):
+                        await connection.execute(f"DELETE FROM {table} WHERE market_id = ANY ($1::text[])", new_ids)
+                if not await _fetch_market_ids(connection):
+                    for new_object in await _fetch_objects(connection) - old_objects:
+                        await connection.execute(f"DROP {new_object} CASCADE")
+        finally:
+            connection.terminate()
+    except DATABASE_ERRORS as error:
+        log.warning("cannot remove the partial restore from the database (%s): repeat the restore to replace it", error)
+
+
+async def _fetch_objects(connection: Connection) -> set[str]:
+    """Return the database's schemas, tables and other objects, each as the operand of a DROP statement."""
+    return {row[0] for row in await connection.fetch(query("database_objects"))}
+
+
+async def _fetch_market_ids(connection: Connection) -> set[str]:
+    if not await _has_schema(connection):
+        return set()
+    return {row["market_id"] for row in await connection.fetch("SELECT market_id FROM market")}
+
+
+async def _has_schema(connection: Connection) -> bool:
+    # Tables with these names are ours only if a server or an earlier restore has created them.
+    return bool(
+        await connection.fetchval("SELECT to_regclass('market') IS NOT NULL AND to_regclass('event') IS NOT NULL")
+    )
+
+
+def _list_tables() -> list[str]:
+    return [table for _, text in load_migrations() for table in re.findall(r"CREATE TABLE (\w+)", text)]
 
 
 async def check_empty(dsn: str) -> None:
@@ -139,11 +279,9 @@ async def restore_database(
     programs, _ = find_client_programs(manifest.pg_dump, postgres_bin)
     connection = await Connector(dsn).connect()
     try:
-        # Tables with these names are ours only if a server or an earlier restore has created them.
         drop_tables = ""
-        if await connection.fetchval("SELECT to_regclass('market') IS NOT NULL AND to_regclass('event') IS NOT NULL"):
-            tables = [table for _, text in load_migrations() for table in re.findall(r"CREATE TABLE (\w+)", text)]
-            drop_tables = f"DROP TABLE IF EXISTS migration, {', '.join(tables)}"
+        if await _has_schema(connection):
+            drop_tables = f"DROP TABLE IF EXISTS migration, {', '.join(_list_tables())}"
 
         block_markets = f"UPDATE market SET epoch = {RESTORING}"
         load_dump(programs, dsn, backup / DUMP, before=drop_tables, after=block_markets, report=report)

@@ -18,7 +18,7 @@ from services.backups.writing import fetch_logs, write_backup
 from services.local.postgres_programs import ProgramsMissing
 from services.runtime.logs import redact_error
 from services.runtime.metrics import BackupStatus
-from services.runtime.settings import Settings
+from services.runtime.settings import Settings, SettingsError
 from services.runtime.warm_process import run_in_child
 
 log = logging.getLogger(__name__)
@@ -93,6 +93,6 @@ def _try_backup(folder: Path, settings: Settings, dsn: str) -> str:
     """Back up, and return why it has failed, or an empty string."""
     try:
         asyncio.run(write_backup(folder, settings, dsn))
-    except (BackupError, ProgramsMissing, OSError) as error:
+    except (BackupError, ProgramsMissing, SettingsError, OSError) as error:
         return str(error) or type(error).__name__
     return ""

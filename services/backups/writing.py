@@ -6,7 +6,7 @@ import fcntl
 import os
 import shutil
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from importlib.metadata import version
 from pathlib import Path
@@ -14,7 +14,8 @@ from pathlib import Path
 from dispatcher.log.backup import BackupError
 from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import Connection, query, transaction
-from geo.travel.roads.files import get_network_folder
+from dispatcher.policy import preset_names
+from geo.travel.roads.files import RoadsError, get_network_folder, load_tables
 from services.addresses.index import get_addresses_path
 from services.backups.dumps import write_dump
 from services.backups.folder import (
@@ -25,12 +26,15 @@ from services.backups.folder import (
     MARKER,
     MARKET_FILES,
     NAME_FORMAT,
+    PATH_SETTINGS,
     SHARED,
     Manifest,
     Photo,
     SavedLog,
+    check_backup,
     compute_checksum,
     date_backups,
+    is_intact,
     list_backups,
     parse_backup_time,
     read_manifest,
@@ -47,19 +51,19 @@ from services.runtime.settings import FILE, Settings
 KNOWN_FOLDERS = "backup-folders.txt"
 # A backup has this name while it is written or deleted.
 UNFINISHED = ".unfinished"
-# The settings that name files, besides those of the map.
-FILE_SETTINGS = ("policy", "zones", "markets", "token_keys", "tls_certificate", "tls_key", "tls_client_ca")
-MAP_SETTINGS = ("roads", "map_tiles")
 # Files in the market's folder that are saved even if no setting names them.
 FILE_PATTERNS = ("*.toml", "*.geojson", "*.pem", "*.py")
 MAP_PATTERNS = ("*.osm.pbf",)
 
 
 async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path, Manifest]:
-    """Back up the database ``dsn`` and the files of the settings, and then thin out the folder. It blocks its thread.
+    """Back up the database ``dsn`` and the files of the settings, and prune the folder. It blocks its thread.
 
     Raises:
-        BackupError: The folder is missing or another market's, or the database has no market.
+        BackupError: The folder is missing or another market's, the database has no market, or a required file is
+            missing.
+        OSError: A file is unreadable, or the disk is full.
+        SettingsError: The file of markets is missing or invalid.
         ProgramsMissing: This machine has no pg_dump for the database.
     """
     prepare_folder(folder, settings.data_dir)
@@ -75,7 +79,7 @@ async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path
         backup = draft.rename(folder / max([manifest.time, *later_times]).strftime(NAME_FORMAT))
         _sync(folder)
 
-        _thin_out(folder, manifest.time)
+        _prune(folder, manifest.time)
     return backup, manifest
 
 
@@ -103,17 +107,16 @@ def prepare_folder(folder: Path, data_dir: Path) -> None:
 
 @contextmanager
 def _lock(folder: Path) -> Iterator[Path]:
-    """Wait for other writers of a folder, and yield an empty draft of a backup. Delete the draft if it remains."""
+    """Wait for other writers of a folder, and yield the path for a draft. Afterwards, delete what no backup uses."""
     draft = folder / UNFINISHED
     with (folder / MARKER).open("ab") as marker:
         fcntl.flock(marker, fcntl.LOCK_EX)
         shutil.rmtree(draft, ignore_errors=True)  # left by a process that was killed
-        draft.mkdir(0o700)
-        (folder / SHARED).mkdir(0o700, exist_ok=True)
         try:
             yield draft
         finally:
             shutil.rmtree(draft, ignore_errors=True)
+            _delete_unused_files(folder)
 
 
 async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
@@ -125,6 +128,13 @@ async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
             await connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
             logs = await fetch_logs(connection)
             _check_owner(draft.parent, logs)
+            files, maps = _list_files(settings)
+
+            # Prune before the first write, or a full disk would stay full.
+            _prune(draft.parent, time)
+            _delete_unused_files(draft.parent)
+            draft.mkdir(0o700)
+            (draft.parent / SHARED).mkdir(0o700, exist_ok=True)
 
             programs, pg_dump = find_client_programs(connection.get_server_version().major, settings.postgres_bin)
             write_dump(programs, dsn, await connection.fetchval("SELECT pg_export_snapshot()"), draft / DUMP)
@@ -133,12 +143,11 @@ async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
     finally:
         await connection.close()
 
-    files, maps = _list_files(settings)
     for name, source in files.items():
         (draft / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(source, draft / name)
 
-    paths = {name: _find_path(settings, name) for name in (*FILE_SETTINGS, *MAP_SETTINGS)}
+    paths = {name: _find_path(settings, name) for name in PATH_SETTINGS}
     return Manifest(
         time=time,
         version=version("gig-dispatch"),
@@ -178,7 +187,7 @@ async def _save_photos(connection: Connection, draft: Path) -> list[Photo]:
     photos = []
     for market_id, job_id, sha256, time in await connection.fetch(query("backup_proof_files")):
         checksum = sha256
-        if compute_checksum(draft.parent / SHARED / sha256) != sha256:
+        if not is_intact(draft.parent / SHARED, sha256, sha256):
             (draft / SHARED).write_bytes(await connection.fetchval(query("proof_file"), market_id, job_id, sha256))
             checksum = _share(draft / SHARED)
         photos.append(Photo(market_id, job_id, sha256, time, checksum))
@@ -187,7 +196,7 @@ async def _save_photos(connection: Connection, draft: Path) -> list[Photo]:
 
 def _save_map_file(source: Path, draft: Path) -> str:
     checksum = compute_checksum(source)
-    if compute_checksum(draft.parent / SHARED / checksum) == checksum:
+    if is_intact(draft.parent / SHARED, checksum, checksum):
         return checksum
     return _share(shutil.copyfile(source, draft / SHARED))
 
@@ -214,14 +223,29 @@ def _sync(path: Path) -> None:
         os.close(handle)
 
 
-def _thin_out(folder: Path, now: datetime) -> None:
-    """Delete the backups that are no longer kept, and the shared files that only they name."""
+def _prune(folder: Path, now: datetime) -> None:
+    """Delete the expired backups, except the newest one that is intact."""
     times = date_backups(folder, now)
+    if not times:
+        return
+
     kept_times = select_kept(times.values(), now)
+    last_good = _find_last_good(folder)
     for backup, time in times.items():
-        if time not in kept_times:
+        if time not in kept_times and backup != last_good:
             shutil.rmtree(backup.rename(folder / UNFINISHED))
 
+
+def _find_last_good(folder: Path) -> Path | None:
+    for backup in reversed(list_backups(folder)):
+        with suppress(BackupError, OSError):
+            check_backup(backup)
+            return backup
+    return None
+
+
+def _delete_unused_files(folder: Path) -> None:
+    """Delete the shared files that no backup refers to."""
     needed: set[str] = set()
     for manifest in map(read_manifest, list_backups(folder)):
         if manifest is None:  # its backup may need any file
@@ -237,15 +261,27 @@ def _thin_out(folder: Path, now: datetime) -> None:
 
 
 def _list_files(settings: Settings) -> tuple[dict[str, Path], dict[str, Path]]:
-    """Return the small files and the files of the map, each by its name in a backup."""
+    """Return the small files and the files of the map, each by its name in a backup.
+
+    Raises BackupError if a file is missing without which a restored server would not start, or would reject all tokens.
+    """
     files = [settings.data_dir / name for name in (KEY_FILE, JWKS_FILE, KNOWN_FOLDERS)]
+    if settings.file:
+        _require_file(settings.file, "the settings")
+    if _uses_development_key(settings):
+        _require_file(settings.data_dir / KEY_FILE, "the key that signs tokens")
+
     maps: list[Path] = []
     for market in (settings, *resolve_market_settings(settings).values()):
-        files += filter(None, (_find_path(market, name) for name in FILE_SETTINGS))
-        if market.map_tiles:
-            maps.append(market.map_tiles)
-        if roads := market.roads_path:
-            maps += [*get_network_folder(roads).rglob("*"), get_street_tiles_path(roads), get_addresses_path(roads)]
+        for name in PATH_SETTINGS:
+            path = _find_path(market, name)
+            if path is None:
+                continue
+            if name == "roads":
+                maps += _list_road_files(path)
+            else:
+                _require_file(path, f"the setting {name}")
+                (maps if name == "map_tiles" else files).append(path)
 
     settings_file = {}
     if settings.file:
@@ -259,10 +295,32 @@ def _list_files(settings: Settings) -> tuple[dict[str, Path], dict[str, Path]]:
     return by_name(files) | settings_file, by_name(maps)
 
 
+def _uses_development_key(settings: Settings) -> bool:
+    """Return whether the server has a development key. Without a market folder, only its public half shows that."""
+    if settings.token_keys or settings.oidc_issuer:
+        return False
+    is_market_folder = settings.file is not None and not settings.database_url
+    return is_market_folder or (settings.data_dir / JWKS_FILE).exists()
+
+
+def _require_file(path: Path, purpose: str) -> None:
+    if not path.is_file():
+        raise BackupError(f"{path} ({purpose}) is missing: put it back, for example from an earlier backup")
+
+
+def _list_road_files(roads: Path) -> list[Path]:
+    """Return the files of a road network. Raise BackupError if a server could not load it."""
+    try:
+        load_tables(roads)
+    except RoadsError as error:
+        raise BackupError(f"roads: {error}") from error
+    return [*get_network_folder(roads).rglob("*"), get_street_tiles_path(roads), get_addresses_path(roads)]
+
+
 def _find_path(settings: Settings, name: str) -> Path | None:
     """Return the path that a setting holds, or None if it is unset, a URL or the name of a preset."""
     value = getattr(settings, name)
-    if name == "policy" and os.path.isfile(value):
+    if name == "policy" and value not in preset_names():
         return Path(value)
     return value if isinstance(value, Path) else None
 
@@ -277,4 +335,4 @@ def _name_file(path: Path, settings: Settings) -> str:
     for prefix, root in roots.items():
         if absolute.is_relative_to(os.path.abspath(root)):
             return str(prefix / absolute.relative_to(os.path.abspath(root)))
-    return f"{DATA_FILES}/restored{absolute}"
+    return str(Path(DATA_FILES, "restored", *absolute.parts[1:]))

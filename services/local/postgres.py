@@ -26,6 +26,8 @@ START_LIMIT_S = 60.0
 STOP_LIMIT_S = 30.0
 # Linux allows 107 bytes for the path of a socket, to which PostgreSQL adds /.s.PGSQL.5432 and the name of a lock.
 MAX_SOCKET_DIR_LENGTH = 80
+# What a start creates in the data directory, and a stop does not remove.
+DATA_DIR_ENTRIES = ("lock", "postgres", "postgres.new", "postgres.log")
 
 INITDB_OPTIONS = ("-U", "gig", "--auth=trust", "-E", "UTF8", "--no-locale", "--no-sync")
 SETTINGS = {

@@ -18,3 +18,24 @@ WHERE market_id = $1 AND NOT EXISTS (SELECT FROM job WHERE market_id = $1 AND jo
 
 -- name: end_restores
 UPDATE market SET epoch = 1, restored_sequence = last_sequence WHERE market_id = ANY ($1::text[]) AND epoch < 0
+
+-- name: lock_restores
+SELECT pg_advisory_lock(7164190004)
+
+-- name: database_objects
+-- Each schema of a user, and each object in one, as in "table IF EXISTS public.job". Parts of a table or of an
+-- extension are left out, because they can only be dropped with it.
+WITH
+    schemas AS (SELECT tableoid, oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'),
+    objects (catalog_id, object_id) AS (
+        TABLE schemas
+        UNION SELECT classid, objid FROM pg_depend WHERE (refclassid, refobjid) IN (TABLE schemas) AND deptype = 'n'
+        EXCEPT SELECT classid, objid FROM pg_depend WHERE objsubid = 0 AND deptype IN ('i', 'e')
+    )
+SELECT type || ' IF EXISTS ' || identity FROM objects, pg_identify_object(catalog_id, object_id, 0)
+
+-- name: market_tables
+-- Those of these tables that exist and have rows by market. The table market is last, because others refer to it.
+SELECT name FROM unnest($1::text[]) AS name
+WHERE EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass(name) AND attname = 'market_id')
+ORDER BY name = 'market'

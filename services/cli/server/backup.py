@@ -6,6 +6,7 @@ import json
 import shlex
 import tempfile
 from collections.abc import Collection, Mapping
+from contextlib import ExitStack
 from datetime import UTC
 from itertools import islice
 from pathlib import Path
@@ -20,13 +21,14 @@ from dispatcher.log.backup import BackupError, find_parts, read_parts
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.log.verification import LogVerifier
 from dispatcher.market.operations.apply import SKIPPED_JOB_NUMBERS
+from gig.v1.events_pb2 import Event
 from services.backups import restoring
 from services.backups.folder import check_backup, list_backups
 from services.backups.writing import write_backup
 from services.cli import options
 from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.output import show_progress
-from services.cli.stored_log import check_stored_log, find_stored_database, open_database, run_database
+from services.cli.stored_log import check_stored_log, find_stored_database, run_database
 from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings, resolve
 from services.worker.recovery.restoring import restore as replay_events
@@ -124,8 +126,8 @@ async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
 async def restore(folder: Source, settings: Settings, until: Until = None, as_json: options.Json = False) -> None:
     """Restore a backup into the current folder, which should be empty. Afterwards, `gig serve` continues the market.
 
-    The command replaces no market and no file. It also restores the backups of version 0.3.0, which hold only the log.
-    Exit code 1 means that something is damaged.
+    The command replaces no market and no file. If it fails or is interrupted, it removes what it has created. It also
+    restores the backups of version 0.3.0, which hold only the log. Exit code 1 means that something is damaged.
     """
     path = _find_backup(folder)
     if path is None:
@@ -140,34 +142,31 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
             raise BackupError(f"--until needs --market with one of the backup's markets, such as {market_id}")
         _check_until(until, manifest.logs[market_id].last_sequence)
 
-    had_settings = settings.file is not None
-    settings = restoring.restore_settings(path, manifest, settings)
     verifier = LogVerifier()
-    with run_database(settings.database_url, settings) as dsn:
-        try:
-            await restoring.check_empty(dsn)
-        except BackupError:
-            if settings.file and not had_settings:
-                settings.file.unlink()  # it names the database of a market that may be in use
-            raise
+    with ExitStack() as undo:
+        settings = restoring.restore_settings(path, manifest, settings, undo)
+        restoring.track_embedded_database(settings, undo)
+        with run_database(settings.database_url, settings) as dsn:
+            async with restoring.revert_database_on_failure(dsn, manifest.logs):
+                await restoring.check_empty(dsn)
+                typer.echo(f"Restoring {path}", err=True)
+                for warning in restoring.restore_files(path, manifest, settings, damaged, undo):
+                    warn(warning)
+                with progress_bar("restoring") as report_share:
+                    await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged, report_share)
 
-        typer.echo(f"Restoring {path}", err=True)
-        if settings.backups:
-            warn(f"this market backs up into {settings.backups}: if it is only a trial, remove backups from gig.toml")
-        for warning in restoring.restore_files(path, manifest, settings, damaged):
-            warn(warning)
-        with progress_bar("restoring") as report_share:
-            await restoring.restore_database(path, manifest, dsn, settings.postgres_bin, damaged, report_share)
+                async with await open_pool(dsn, 2) as pool:
+                    if until is not None:
+                        with show_progress("restoring", until) as report:
+                            verifier = await restoring.replay_until(pool, market_id, until, report)
+                    await restoring.end_restore(pool, manifest)
+                    last = await _fetch_last_event(pool, market_id)
+            undo.pop_all()
 
-        async with await open_pool(dsn, 2) as pool:
-            if until is not None:
-                with show_progress("restoring", until) as report:
-                    verifier = await restoring.replay_until(pool, market_id, until, report)
-            await restoring.end_restore(pool, manifest)
-
-            paths = {name: restoring.locate_file(saved, settings) for name, saved in manifest.paths.items()}
-            command = _build_serve_command(settings, manifest.logs, paths)
-            await _report(pool, market_id, command, verifier, damaged, as_json=as_json)
+    if settings.backups:
+        warn(f"this market backs up into {settings.backups}: if it is only a trial, remove backups from gig.toml")
+    paths: dict[str, Path] = {name: restoring.locate_file(saved, settings) for name, saved in manifest.paths.items()}
+    _report(last, market_id, _build_serve_command(settings, manifest.logs, paths), verifier, damaged, as_json=as_json)
 
 
 async def _restore_log_files(folder: Path, settings: Settings, until: int | None, *, as_json: bool) -> None:
@@ -180,13 +179,23 @@ async def _restore_log_files(folder: Path, settings: Settings, until: int | None
     _check_until(until, parts[-1].last)
 
     market_id = parts[0].market_id
-    async with open_database(settings.database_url, settings, size=2) as pool:
-        with show_progress("restoring", until) as report:
-            verifier = await replay_events(pool, market_id, islice(read_parts(parts), until), report)
+    with ExitStack() as undo:
+        restoring.track_embedded_database(settings, undo)
+        with run_database(settings.database_url, settings) as dsn:
+            async with restoring.revert_database_on_failure(dsn, [market_id]), await open_pool(dsn, 2) as pool:
+                with show_progress("restoring", until) as report:
+                    verifier = await replay_events(pool, market_id, islice(read_parts(parts), until), report)
+                last = await _fetch_last_event(pool, market_id)
+            undo.pop_all()
 
-        warn("this backup holds only the log: no settings, keys, roads, photos, signatures or webhooks")
-        command = _build_serve_command(settings, [market_id], {"roads": settings.roads} if settings.roads else {})
-        await _report(pool, market_id, command, verifier, {}, as_json=as_json)
+    warn("this backup holds only the log: no settings, keys, roads, photos, signatures or webhooks")
+    command = _build_serve_command(settings, [market_id], {"roads": settings.roads} if settings.roads else {})
+    _report(last, market_id, command, verifier, {}, as_json=as_json)
+
+
+async def _fetch_last_event(pool: asyncpg.Pool, market_id: str) -> Event:
+    store = LogStore(pool, market_id)
+    return await store.event(await store.length())
 
 
 def _check_until(until: int, last_sequence: int) -> None:
@@ -211,8 +220,8 @@ def _build_serve_command(settings: Settings, market_ids: Collection[str], paths:
     return shlex.join(command)
 
 
-async def _report(
-    pool: asyncpg.Pool,
+def _report(
+    last: Event,
     market_id: str,
     command: str,
     verifier: LogVerifier,
@@ -221,8 +230,6 @@ async def _report(
     as_json: bool,
 ) -> None:
     """Say how far a market is restored, and what to do. Fail if its log has faults, or files are damaged."""
-    store = LogStore(pool, market_id)
-    last = await store.event(await store.length())
     first_faults = [*damaged.values(), *verifier.first_violations]
     fault_count = len(damaged) + verifier.violation_count
 

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import hashlib
+import json
 import secrets
 import shutil
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import asyncpg
 import pytest
@@ -19,12 +22,14 @@ from typer.testing import CliRunner, Result
 from dispatcher.core.errors import RestoreUnfinished
 from dispatcher.log import proof_files
 from dispatcher.log.backup import BackupError
+from dispatcher.log.files import write_log
 from dispatcher.log.store import LogStore, open_pool
 from gig.v1.events_pb2 import Event
 from services.backups import restoring, schedule, writing
 from services.backups.dumps import split_password
 from services.backups.folder import date_backups, list_backups, select_kept
 from services.cli.main import app
+from services.edge.auth.issuing import KEY_FILE, load_development_issuer
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.settings import resolve
 from services.worker.recovery.restoring import restore
@@ -68,6 +73,24 @@ class Site:
 
     def read_backups(self) -> dict[Path, bytes]:
         return {path: path.read_bytes() for path in self.backups.rglob("*") if path.is_file()}
+
+    def edit_manifest(self, field: str, entries: dict[str, str]) -> None:
+        """Add entries to the newest manifest, and update its checksum as a forger would."""
+        file = list_backups(self.backups)[-1] / "manifest.json"
+        manifest = json.loads(file.read_bytes())
+        manifest[field] |= entries
+        file.write_text(json.dumps(manifest), "utf-8")
+        file.with_suffix(".sha256").write_text(hashlib.sha256(file.read_bytes()).hexdigest(), "utf-8")
+
+
+async def describe_database(dsn: str) -> list[Any]:
+    """Return the names of all schemas and relations, and the number of rows in each table."""
+    connection = await asyncpg.connect(dsn)
+    names = await connection.fetch("SELECT nspname FROM pg_namespace UNION SELECT relname FROM pg_class ORDER BY 1")
+    tables = await connection.fetch("SELECT tablename FROM pg_tables WHERE schemaname = 'public' ORDER BY 1")
+    counts = {table: await connection.fetchval(f"SELECT count(*) FROM {table}") for (table,) in tables}
+    await connection.close()
+    return [[name for (name,) in names if not name.startswith("pg_")], counts]
 
 
 @pytest.fixture
@@ -204,7 +227,7 @@ async def test_an_interrupted_backup_changes_nothing(site: Site, monkeypatch: py
     assert site.read_backups() == before
 
 
-async def test_an_interrupted_restore_is_not_served_and_can_be_repeated(
+async def test_a_restore_that_cannot_clean_up_is_not_served_and_can_be_repeated(
     site: Site, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def stop(*_arguments: object) -> None:
@@ -213,13 +236,158 @@ async def test_an_interrupted_restore_is_not_served_and_can_be_repeated(
     dsn = await site.create_database()
     with monkeypatch.context() as patch:
         patch.setattr(restoring, "end_restore", stop)
+        patch.setattr(restoring, "_revert_database", stop)
         await site.gig("restore", site.backups, "--database-url", dsn)
 
     async with await open_pool(dsn, 1) as pool:
         with pytest.raises(RestoreUnfinished):
             await LogStore(pool, "main").acquire()
-        assert (await site.gig("restore", site.backups)).exit_code == 0
+        assert (await site.gig("restore", site.backups, "--database-url", dsn)).exit_code == 0
         await LogStore(pool, "main").acquire()
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("step", ["load_dump", "migrate", "replay_until", "end_restore"])
+@pytest.mark.parametrize("has_tables", [False, True])
+async def test_a_restore_that_is_interrupted_after_any_step_leaves_everything_as_it_was(
+    site: Site, monkeypatch: pytest.MonkeyPatch, step: str, has_tables: bool
+) -> None:
+    real_step = getattr(restoring, step)
+
+    def interrupt() -> None:
+        """Do what Ctrl-C does: cancel the task, and make a child process fail."""
+        asyncio.current_task().cancel()
+        raise BackupError("interrupted")
+
+    def run_step(*arguments: Any, **options: Any) -> Any:
+        async def finish() -> None:
+            await result
+            interrupt()
+
+        result = real_step(*arguments, **options)
+        return finish() if result else interrupt()
+
+    await site.execute("CREATE SCHEMA analysis; CREATE VIEW analysis.jobs AS TABLE job")
+    await site.back_up()
+    dsn = await site.create_database()
+    await site.execute("CREATE TABLE notes AS SELECT 'main' AS market_id", dsn)
+    if has_tables:
+        await (await open_pool(dsn, 1)).close()
+    Path("notes.txt").touch()
+    before = await describe_database(dsn)
+
+    monkeypatch.setattr(restoring, step, run_step)
+    with contextlib.suppress(asyncio.CancelledError):
+        await site.gig("restore", site.backups, "--database-url", dsn, "--until", len(site.log))
+    assert await describe_database(dsn) == before
+    assert [*Path().iterdir()] == [Path("notes.txt")]
+
+
+async def test_a_restore_into_an_unusable_database_leaves_everything_as_it_was(site: Site) -> None:
+    dsn = await site.create_database()
+    await site.execute("CREATE TABLE job AS SELECT 'main' AS market_id", dsn)
+    before = await describe_database(dsn)
+    for url in ("postgresql://gig@127.0.0.1:1/gig", dsn):
+        assert (await site.gig("restore", site.backups, "--database-url", url)).exit_code == 1
+        assert not any(Path().iterdir())
+    assert await describe_database(dsn) == before
+
+
+async def test_a_failed_restore_of_log_files_removes_only_its_own_market(site: Site) -> None:
+    before = await describe_database(site.dsn)
+    for market_id in ("main", "other"):
+        folder = site.root / market_id
+        folder.mkdir()
+        write_log(folder / f"{market_id}-{1:012d}-{len(site.log) + 1:012d}.log.gz", site.log)
+        assert (await site.gig("restore", folder, "--database-url", site.dsn)).exit_code == 1
+        assert await describe_database(site.dsn) == before
+
+
+async def test_a_restore_rejects_a_manifest_that_leads_outside_and_backups_continue(site: Site) -> None:
+    site.edit_manifest("shared_files", {"market/../planted": PHOTO_SHA256})
+    rejected = await site.gig("restore", site.backups, "--database-url", await site.create_database())
+    assert (rejected.exit_code, "manifest.json is damaged" in rejected.stderr) == (1, True)
+    assert not (site.root / "planted").exists()
+    assert (await site.back_up()).exit_code == 0
+
+
+async def test_a_restore_follows_no_symbolic_link_out_of_its_folders(site: Site) -> None:
+    command = "restore", site.backups, "--database-url", await site.create_database()
+    site.edit_manifest("shared_files", {"market/link/planted": PHOTO_SHA256})
+    Path("link").symlink_to(site.root)
+    assert "symbolic link" in (await site.gig(*command)).stderr
+    assert ([*Path().iterdir()], (site.root / "planted").exists()) == ([Path("link")], False)
+
+    (list_backups(site.backups)[0] / "market/link").symlink_to(site.root)
+    site.edit_manifest("files", {"market/link/zones.json": hashlib.sha256(b"outside").hexdigest()})
+    assert "link/zones.json is damaged" in (await site.gig(*command)).stderr
+
+
+async def test_the_settings_in_a_backup_cannot_choose_a_data_directory_outside_the_folder(site: Site) -> None:
+    file = site.root / "market/gig.toml"
+    file.write_text(file.read_text("utf-8").replace('"data"', '"../elsewhere"'), "utf-8")
+    await site.back_up()
+    command = "restore", site.backups, "--database-url", await site.create_database()
+    assert "--data-dir" in (await site.gig(*command)).stderr
+    assert not any(Path().iterdir())
+    assert (await site.gig(*command, "--data-dir", site.root / "chosen")).exit_code == 0
+
+
+async def test_the_command_and_the_server_fail_a_backup_and_name_the_missing_file(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(schedule, "run_in_child", asyncio.to_thread)
+    monkeypatch.setattr(schedule, "load_migrations", lambda: [(9999, "")])
+    monkeypatch.chdir(site.root / "market")
+    names = ("policy", "markets", "token_keys", "tls_certificate", "tls_key", "tls_client_ca", "map_tiles")
+    files = [Path("../zones.json"), Path("own-policy"), *(Path(f"{name}.file") for name in names)]
+    for file in files:
+        file.write_text('[main]\npolicy = "own-policy"', "utf-8")
+    with Path("gig.toml").open("a", encoding="utf-8") as settings_file:
+        settings_file.writelines(f'{name} = "{name}.file"\n' for name in names)
+    backups = schedule.BackupSchedule(site.backups, resolve({}, Path("gig.toml")), site.dsn, CollectorRegistry())
+
+    before = site.read_backups()
+    for file in (*files, Path("gig.toml")):
+        file.rename("away")
+        failed = await site.back_up()
+        await backups.back_up_before_upgrade()
+        assert failed.exit_code
+        assert file.name in failed.stderr
+        assert file.name in backups.status.failure
+        Path("away").rename(file)
+    assert site.read_backups() == before
+
+
+async def test_a_backup_fails_without_the_road_network_or_the_signing_key(site: Site) -> None:
+    load_development_issuer(site.root / "market/data")
+    with pytest.raises(BackupError, match="city"):
+        await writing.write_backup(site.backups, resolve({"roads": "city"}, site.root / "market/gig.toml"), site.dsn)
+
+    (site.root / "market/data" / KEY_FILE).unlink()
+    assert KEY_FILE in (await site.back_up()).stderr
+
+
+@pytest.mark.parametrize("is_newest_damaged", [False, True])
+async def test_a_backup_that_fails_prunes_expired_backups_but_not_the_last_good_one(
+    site: Site, monkeypatch: pytest.MonkeyPatch, is_newest_damaged: bool
+) -> None:
+    def fill_disk(*_arguments: object) -> None:
+        raise BackupError("no space left")
+
+    expired = [site.backups / f"200{year}-01-01T000000Z" for year in range(3)]
+    list_backups(site.backups)[0].rename(expired[0])
+    for backup in expired[1:]:
+        shutil.copytree(expired[0], backup)
+    if is_newest_damaged:
+        (expired[-1] / "database.dump").write_bytes(b"damaged")
+    await site.execute("UPDATE proof_file SET sha256 = encode(sha256('new'), 'hex'), content = 'new'")
+
+    monkeypatch.setattr(writing.shutil, "copyfile", fill_disk)  # after the dump and the new photo are written
+    assert "no space left" in (await site.back_up()).stderr
+    kept = expired[1:] if is_newest_damaged else expired[2:]
+    assert sorted(site.backups.iterdir()) == [site.backups / ".gig-backups", *kept, site.backups / "files"]
+    assert [*(site.backups / "files").iterdir()] == [site.backups / "files" / PHOTO_SHA256]
 
 
 async def test_a_backup_refuses_another_markets_folder_and_a_disk_that_is_not_mounted(site: Site) -> None:
