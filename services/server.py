@@ -26,6 +26,7 @@ from services.calls.caller import EDGE
 from services.edge.edge import Edge, EdgeConfig, load_edge_config
 from services.local.postgres import EmbeddedPostgres
 from services.local.prometheus import EmbeddedPrometheus, reserve_port
+from services.runtime.disks import register_disks
 from services.runtime.market_settings import resolve_market_settings
 from services.runtime.metrics import make_process_registry
 from services.runtime.process import stop_event, switch_threads_often, write_ready_file
@@ -144,7 +145,12 @@ class Server:
             pool = await open_pool(database, POOL_SIZE)
             try:
                 backups = self._backups.status if self._backups else None
-                markets = Markets(self._settings, configs, pool, dsn, registry, backups=backups)
+                disks = register_disks(
+                    {"data_dir": self._settings.data_dir, "backups": self._settings.backups}, registry
+                )
+                markets = Markets(self._settings, configs, pool, dsn, registry, backups=backups, disks=disks)
+                for disk in disks:
+                    markets.supervision.start(disk.keep_measuring())
                 if self._postgres is None:
                     markets.supervision.start(database.watch())
                 try:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from functools import partial
@@ -25,6 +25,7 @@ from services.calls.tracing import add_tracing
 from services.calls.worker import SESSION, TRACK, Outbox
 from services.routing.router import Routers
 from services.runtime.clock import MarketClock, SharedClock
+from services.runtime.disks import Disk
 from services.runtime.metrics import BackupStatus, ServiceMetrics
 from services.runtime.settings import Settings
 from services.runtime.tasks import TaskTimer
@@ -223,6 +224,7 @@ class SharedParts:
     routers: Routers
     metrics: ServiceMetrics
     backups: BackupStatus | None
+    disks: Sequence[Disk]
     snapshots: TaskTimer
     retention: TaskTimer
     address_queries: asyncio.Semaphore
@@ -259,7 +261,7 @@ class MarketSupervisor:
         else:
             clock = MarketClock(settings.clock_speed)
 
-        limits = AttentionLimits.from_settings(settings, shared.backups)
+        limits = AttentionLimits.from_settings(settings, shared.backups, shared.disks)
         self._router = None if config.router is None else shared.routers.get_or_start(config.router)
         host = MarketHost(
             pool=shared.pool,

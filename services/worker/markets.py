@@ -32,6 +32,7 @@ from services.addresses import index as address_index
 from services.calls.bus import Directory, MarketEntry
 from services.local.roads import open_roads
 from services.routing.router import RouterConfig, Routers
+from services.runtime.disks import Disk
 from services.runtime.logs import describe_failure, redacted_traceback
 from services.runtime.metrics import BackupStatus, ServiceMetrics, measure_loop_lag
 from services.runtime.settings import Settings, SettingsError
@@ -70,6 +71,7 @@ class Markets:
         registry: Receives the metrics.
         may_be_empty: Whether the process goes on when no market is left.
         backups: How the backups of the process go, if it makes any.
+        disks: The disks that the process writes to.
 
     Attributes:
         supervisors: The markets that are served now, by id.
@@ -86,6 +88,7 @@ class Markets:
         *,
         may_be_empty: bool = False,
         backups: BackupStatus | None = None,
+        disks: Sequence[Disk] = (),
     ) -> None:
         self._may_be_empty = may_be_empty
         self._metrics = ServiceMetrics(registry)
@@ -115,6 +118,7 @@ class Markets:
             routers=Routers(self.supervision.start, self._metrics.router),
             metrics=self._metrics,
             backups=backups,
+            disks=disks,
             snapshots=snapshots,
             retention=retention,
             address_queries=asyncio.Semaphore(address_index.MAX_CONCURRENT_QUERIES),

@@ -214,6 +214,15 @@ groups:
           people: "If the disk fails now, the jobs and the pay since the newest backup are lost."
           action: "ListAttention and the server's log say why. Mount the disk of the backups, or make space on it."
           page: *page
+      - alert: DiskSpaceLow
+        expr: gig_disk_free_bytes < 0.1 * gig_disk_size_bytes and gig_disk_free_bytes < 10e9
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the disk of {{ $labels.folder }} has only {{ $value | humanize }}B free"
+          people: "A full data disk stops the market, and a full backup disk leaves new work without a backup."
+          action: "Free up space, or enlarge the disk. Never delete files of PostgreSQL by hand."
+          page: *page
       - alert: WebhooksBehind
         expr: gig_webhooks_failing > 0 or gig_webhook_lag_seconds > 60
         for: 15m

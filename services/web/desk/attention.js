@@ -31,6 +31,7 @@ const KINDS = {
   shift_to_check: [gettext("shift to check"), "courier", "warn"],
   router_down: [gettext("router down or slow"), "", "warn"],
   backup: [gettext("no recent backup"), "", "bad"],
+  low_disk: [gettext("low disk space"), "", "bad"],
   restored: [gettext("restored from a backup"), "", "warn"],
   review_due: [gettext("review due"), "review", "warn"],
   postponed_erasure: [gettext("erasure that waits"), "account", "warn"],

@@ -30,6 +30,7 @@ from services.worker.views.attention_sources import (
     find_backup_problems,
     find_late_jobs,
     find_long_waits,
+    find_low_disks,
     find_postponed_erasures,
     find_rate_warnings,
     find_recent_restore,
@@ -130,6 +131,7 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
     yield from find_stale_rounds(sources)
     yield from find_routers_down(sources)
     yield from find_backup_problems(sources)
+    yield from find_low_disks(sources)
     yield from find_recent_restore(sources.runtime)
 
 
@@ -406,6 +408,7 @@ URGENCY = require_exhaustive(
         oversight_pb.ATTENTION_KIND_GOODS_KEPT: 6,
         oversight_pb.ATTENTION_KIND_ROUTER_DOWN: 7,
         oversight_pb.ATTENTION_KIND_BACKUP: 7,
+        oversight_pb.ATTENTION_KIND_LOW_DISK: 7,
         oversight_pb.ATTENTION_KIND_RESTORED: 7,
         oversight_pb.ATTENTION_KIND_SHIFT_TO_CHECK: 8,
         oversight_pb.ATTENTION_KIND_REVIEW_DUE: 8,

@@ -23,6 +23,7 @@ from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.money.accounts import format_person_balance
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from services.runtime.disks import Disk
 from services.runtime.logs import redact_error
 from services.runtime.metrics import BackupStatus
 from services.runtime.settings import Settings
@@ -48,6 +49,7 @@ class AttentionLimits:
         review_warning_us: How long before its deadline a review needs attention.
         prometheus_url: The URL of the Prometheus server whose firing alerts are listed; empty for none.
         backups: How the server's backups go, if it makes any.
+        disks: The disks that the server writes to.
     """
 
     long_wait_us: int = 300 * SECOND
@@ -55,9 +57,10 @@ class AttentionLimits:
     review_warning_us: int = 48 * 3600 * SECOND
     prometheus_url: str = ""
     backups: BackupStatus | None = None
+    disks: Sequence[Disk] = ()
 
     @classmethod
-    def from_settings(cls, settings: Settings, backups: BackupStatus | None = None) -> Self:
+    def from_settings(cls, settings: Settings, backups: BackupStatus | None = None, disks: Sequence[Disk] = ()) -> Self:
         """Return the limits that the settings name."""
         return cls(
             long_wait_us=round(settings.long_wait_seconds * SECOND),
@@ -65,6 +68,7 @@ class AttentionLimits:
             review_warning_us=round(settings.review_warning_hours * 3600 * SECOND),
             prometheus_url=settings.prometheus_url,
             backups=backups,
+            disks=disks,
         )
 
 
@@ -288,7 +292,7 @@ def find_routers_down(sources: OverviewSources) -> Iterator[oversight_pb.Attenti
             )
 
 
-# --- Backups
+# --- Backups and disks
 
 # Wall seconds after which the newest backup is too old.
 MAX_BACKUP_AGE_S = 3 * 3600
@@ -317,6 +321,24 @@ def find_backup_problems(sources: OverviewSources) -> Iterator[oversight_pb.Atte
         since=timestamp((sources.runtime.clock.now() - age_us) // SECOND * SECOND),
         sentence=newest + problem,
     )
+
+
+def find_low_disks(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+    """Yield an item for each folder of the server whose disk is almost full."""
+    for disk in sources.limits.disks:
+        if disk.is_low:
+            effect = "backups fail" if disk.setting == "backups" else "the server cannot save its data"
+            yield oversight_pb.AttentionItem(
+                id=sources.runtime.market.derive_id("low disk", disk.setting),
+                kind=oversight_pb.ATTENTION_KIND_LOW_DISK,
+                subject=disk.setting,
+                since=timestamp(sources.runtime.clock.now() // SECOND * SECOND),
+                sentence=(
+                    f"The disk of {disk.folder.absolute()} has {disk.free_bytes / 1e6:,.0f} MB of "
+                    f"{disk.size_bytes / 1e6:,.0f} MB free. When it is full, {effect}. Free up space, or enlarge the "
+                    "disk."
+                ),
+            )
 
 
 def find_recent_restore(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:

@@ -37,6 +37,10 @@ def counters(**values: str) -> list[str]:
     return [f"gig_{name}_total{{{M}}} {text}" for name, text in values.items()]
 
 
+def disk(folder: str, **sizes: float) -> list[str]:
+    return [f'gig_disk_{name}_bytes{{folder="{folder}"}} {size:.0f}+0x300' for name, size in sizes.items()]
+
+
 def calls(code: str) -> list[str]:
     """Return calls of which 30 % end with this code."""
     return [f'gig_grpc_calls_total{{method="a", code="{name}"}} 0+{n}x300' for name, n in ((code, 30), ("OK", 70))]
@@ -148,6 +152,11 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         200,
         ["gig_backup_failed 0+0x300", "gig_backup_timestamp_seconds 1+0x300"],
         ["gig_backup_failed 0+0x300", "gig_backup_timestamp_seconds 1+60x300"],
+    ),
+    "DiskSpaceLow": (
+        10,
+        disk("backups", free=0.9e9, size=10e9),
+        [*disk("backups", free=1.1e9, size=10e9), *disk("large", free=11e9, size=1e12), *disk("gone", free=0, size=0)],
     ),
     "JobsStuck": (
         30,

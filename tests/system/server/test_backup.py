@@ -113,6 +113,10 @@ async def test_one_command_brings_back_a_day_after_the_loss_of_the_markets_folde
             phone = (await renew(folder, (await olu.invite("cy", ["courier"])).link))["token"]
 
             await until(lambda: metric_of(folder.server, "gig_backup_timestamp_seconds"))  # the server's own
+            assert (
+                await metric_of(folder.server, "gig_disk_size_bytes", folder="data_dir")
+                == shutil.disk_usage(folder.path).total
+            )
             await folder.gig("backup")
             lost_job = await shop.place(delivery("Birch Street 7", "Birch Street 9"))
             renewed_phone = (await renew(folder, phone))["token"]

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -19,6 +20,7 @@ from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetPolicyRequest
 from services.calls.call import Call
 from services.calls.caller import Caller
+from services.runtime.disks import Disk
 from services.worker.methods.oversight_service import OversightService
 from services.worker.views.attention import find_people_concerned
 from services.worker.views.attention_sources import AttentionLimits
@@ -203,3 +205,17 @@ async def test_the_list_does_not_depend_on_prometheus(pool, is_silent) -> None:
         found = await list_of(market)()
         listed.set()
         assert list(found) == ["LONG_WAIT"]
+
+
+async def test_a_disk_is_listed_below_a_tenth_of_its_size_unless_10_gb_are_free(pool, tmp_path: Path) -> None:
+    disk = Disk("backups", tmp_path / "not-mounted")
+    async with broken_market(pool) as market:
+        market.host.overview = replace(market.host.overview, limits=AttentionLimits(disks=[disk]))
+        items = list_of(market)
+        for disk.free_bytes, disk.size_bytes in ((10**8, 10**9), (10**10, 10**12)):
+            assert await items() == {}
+            disk.free_bytes -= 1
+            assert "When it is full, backups fail." in (await items())["LOW_DISK"].sentence
+
+        disk.measure()
+        assert await items() == {}

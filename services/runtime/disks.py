@@ -1,0 +1,58 @@
+"""Monitor the free space on the disks that a server writes to."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from prometheus_client import CollectorRegistry, Gauge
+
+# Wall seconds between two measurements.
+CHECK_EVERY_S = 10.0
+# Space is low if it is below both limits. The alert DiskSpaceLow has the same ones.
+MIN_FREE_SHARE = 0.1
+MIN_FREE_BYTES = 10e9
+
+
+@dataclass(slots=True)
+class Disk:
+    """The file system of the folder that a setting specifies. Both sizes are 0 while the folder is unavailable."""
+
+    setting: str
+    folder: Path
+    free_bytes: int = 0
+    size_bytes: int = 0
+
+    @property
+    def is_low(self) -> bool:
+        return self.free_bytes < min(MIN_FREE_SHARE * self.size_bytes, MIN_FREE_BYTES)
+
+    def measure(self) -> None:
+        """Update the sizes. It blocks for as long as a network disk hangs."""
+        size = free = 0
+        with suppress(OSError):  # a backup that fails reports a missing folder
+            size, _, free = shutil.disk_usage(self.folder)
+        self.free_bytes, self.size_bytes = free, size
+
+    async def keep_measuring(self) -> None:
+        """Update the sizes periodically, until cancelled."""
+        while True:
+            await asyncio.to_thread(self.measure)
+            await asyncio.sleep(CHECK_EVERY_S)
+
+
+def register_disks(folders: Mapping[str, Path | None], registry: CollectorRegistry) -> list[Disk]:
+    """Return the disks of the folders that are set, and export their sizes. ``folders``: by setting."""
+    free = Gauge("gig_disk_free_bytes", "Free space on the disk of a folder", ["folder"], registry=registry)
+    size = Gauge("gig_disk_size_bytes", "Size of a folder's disk, or 0 if unavailable", ["folder"], registry=registry)
+
+    def register(disk: Disk) -> Disk:
+        free.labels(disk.setting).set_function(lambda: disk.free_bytes)
+        size.labels(disk.setting).set_function(lambda: disk.size_bytes)
+        return disk
+
+    return [register(Disk(setting, folder)) for setting, folder in folders.items() if folder]
