@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+import logging
 import mmap
 import time
 from pathlib import Path
 
+from dispatcher.core.formatting import format_duration
 from dispatcher.core.times import SECOND
+
+log = logging.getLogger(__name__)
+
+# A larger skew is reported. The alert ClockSkewed has the same limit.
+MAX_SKEW_US = 60 * SECOND
 
 
 class MarketClock:
@@ -15,8 +22,12 @@ class MarketClock:
     ``speed``: market seconds per wall second.
     """
 
+    # Whether something other than the passing of time moves the clock.
+    is_simulated = False
+
     def __init__(self, speed: float = 1.0) -> None:
         self.speed = speed
+        self._logged_skew_us = 0
         self.begin()
 
     def begin(self) -> None:
@@ -36,6 +47,43 @@ class MarketClock:
         """Return how many wall seconds a span of market microseconds takes."""
         return market_us / SECOND / self.speed
 
+    def skew_us(self) -> int:
+        """Return market time minus system time, or 0 for a clock that does not run in real time.
+
+        The skew is only reported. Correcting it in a running market would change paid time.
+        """
+        if self.is_simulated or self.speed != 1:
+            return 0
+        return self.now() - time.time_ns() // 1000
+
+    def log_skew(self, market_id: str) -> None:
+        """Log a warning if the skew is too large, and again only after it has changed by more than the limit."""
+        skew_us = self.skew_us()
+        if abs(skew_us - self._logged_skew_us) <= MAX_SKEW_US:
+            return
+
+        if problem := describe_skew(skew_us):
+            log.warning("market %r: %s", market_id, problem)
+            self._logged_skew_us = skew_us
+        else:
+            log.info("market %r: its clock agrees with the system clock again", market_id)
+            self._logged_skew_us = 0
+
+
+def describe_skew(skew_us: int) -> str:
+    """Return what is wrong and what to do, or an empty string if the skew is within the limit."""
+    if abs(skew_us) <= MAX_SKEW_US:
+        return ""
+
+    # Round, because the two clocks are not read at the same instant.
+    amount = format_duration(abs(skew_us) + SECOND // 2)
+    direction = "ahead of" if skew_us > 0 else "behind"
+    remedy = f"stop the server for {amount}" if skew_us > 0 else "restart the server"
+    return (
+        f"The market's clock is {amount} {direction} the system clock. If the system clock is wrong, correct it. "
+        f"Otherwise bookings and deadlines are off by that much: {remedy}. See docs/guides/production.md."
+    )
+
 
 class SharedClock(MarketClock):
     """A clock that a simulation moves. All processes that open its file see the same time.
@@ -44,6 +92,8 @@ class SharedClock(MarketClock):
         file: Holds the time as one 64-bit integer.
         speed: The highest speed at which the simulation moves it.
     """
+
+    is_simulated = True
 
     def __init__(self, file: Path, speed: float) -> None:
         super().__init__(speed)

@@ -56,6 +56,8 @@ log = logging.getLogger(__name__)
 
 # Markets that load their logs at the same time.
 MAX_CONCURRENT_LOADS = 8
+# Wall seconds between two checks for clock skew.
+SKEW_CHECK_S = 5.0
 
 
 class Markets:
@@ -127,7 +129,7 @@ class Markets:
         self._configs = configs
         self._supervisors: dict[str, MarketSupervisor] = {}
         self.supervisors: Mapping[str, MarketSupervisor] = MappingProxyType(self._supervisors)
-        for work in (snapshots.run(), retention.run(), measure_loop_lag(self._metrics.loop_lag)):
+        for work in (snapshots.run(), retention.run(), measure_loop_lag(self._metrics.loop_lag), self._watch_clocks()):
             self.supervision.start(work)
         self._loads = asyncio.Semaphore(MAX_CONCURRENT_LOADS)
 
@@ -249,7 +251,15 @@ class Markets:
         self._supervisors[supervisor.host.market_id] = supervisor
         self._solver.shared = len(self._supervisors) > 1
         self._solver.warm_up()
+        supervisor.host.clock.log_skew(supervisor.host.market_id)
         supervisor.host.supervision.lost.add_done_callback(partial(self._on_market_lost, supervisor))
+
+    async def _watch_clocks(self) -> None:
+        """Log the skew that arises when the system clock is set, until cancelled."""
+        while True:
+            await asyncio.sleep(SKEW_CHECK_S)
+            for market_id, supervisor in self._supervisors.items():
+                supervisor.host.clock.log_skew(market_id)
 
     def _scraped_markets(self) -> Iterable[ScrapedMarket]:
         return (ScrapedMarket(supervisor.host, supervisor.dispatch) for supervisor in self._supervisors.values())

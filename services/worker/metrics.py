@@ -16,7 +16,7 @@ from prometheus_client.samples import Exemplar
 from prometheus_client.utils import floatToGoString
 
 from dispatcher.core.messages import value_names
-from dispatcher.core.times import timestamp_us
+from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market import queries
 from dispatcher.measures import METRICS, Reading, declaration
 from dispatcher.measures.accumulators import Histogram
@@ -235,6 +235,12 @@ FAMILIES = (
         "gig_clock_speed",
         "Market seconds in a wall second",
         _single_value(lambda host: host.clock.speed),
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_clock_skew_seconds",
+        "Market time minus system time; 0 if the market's clock is simulated or does not run in real time",
+        _single_value(lambda host: host.clock.skew_us() / SECOND),
     ),
 )
 

@@ -55,6 +55,8 @@ ZONES = (
 class HandClock(MarketClock):
     """A clock that only the test moves, for market time and wall time."""
 
+    is_simulated = True
+
     def __init__(self) -> None:
         super().__init__()
         self.at_us = self._base_us = START_US

@@ -95,6 +95,8 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 class ResumingClock(MarketClock):
     """A running clock that continues an old log at its end. Else the measures would count each hour since then."""
 
+    is_simulated = True
+
     def not_before(self, time_us: int) -> None:
         if 0 < time_us < self.now() - OLD_US:
             self._base_us -= self.now() - time_us

@@ -223,6 +223,15 @@ groups:
           people: "A full data disk stops the market, and a full backup disk leaves new work without a backup."
           action: "Free up space, or enlarge the disk. Never delete files of PostgreSQL by hand."
           page: *page
+      - alert: ClockSkewed
+        expr: abs(gig_clock_skew_seconds) > 60
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.market }}: the market's clock differs from the system clock by {{ $value | humanizeDuration }}"
+          people: "Bookings are rejected or served at the wrong time, and timesheets show wrong times."
+          action: "Check the system clock. If it is right, restart a market that is behind, and stop one that is ahead for as long as the skew."
+          page: *page
       - alert: WebhooksBehind
         expr: gig_webhooks_failing > 0 or gig_webhook_lag_seconds > 60
         for: 15m

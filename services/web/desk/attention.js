@@ -32,6 +32,7 @@ const KINDS = {
   router_down: [gettext("router down or slow"), "", "warn"],
   backup: [gettext("no recent backup"), "", "bad"],
   low_disk: [gettext("low disk space"), "", "bad"],
+  clock_skew: [gettext("wrong clock"), "", "bad"],
   restored: [gettext("restored from a backup"), "", "warn"],
   review_due: [gettext("review due"), "review", "warn"],
   postponed_erasure: [gettext("erasure that waits"), "account", "warn"],

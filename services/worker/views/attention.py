@@ -28,6 +28,7 @@ from services.worker.views.attention_sources import (
     OverviewSources,
     WaitExplanations,
     find_backup_problems,
+    find_clock_skew,
     find_late_jobs,
     find_long_waits,
     find_low_disks,
@@ -129,6 +130,7 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
     yield from find_postponed_erasures(sources)
     yield from find_rate_warnings(sources.runtime)
     yield from find_stale_rounds(sources)
+    yield from find_clock_skew(sources.runtime)
     yield from find_routers_down(sources)
     yield from find_backup_problems(sources)
     yield from find_low_disks(sources)
@@ -407,6 +409,7 @@ URGENCY = require_exhaustive(
         oversight_pb.ATTENTION_KIND_LONG_WAIT: 6,
         oversight_pb.ATTENTION_KIND_GOODS_KEPT: 6,
         oversight_pb.ATTENTION_KIND_ROUTER_DOWN: 7,
+        oversight_pb.ATTENTION_KIND_CLOCK_SKEW: 7,
         oversight_pb.ATTENTION_KIND_BACKUP: 7,
         oversight_pb.ATTENTION_KIND_LOW_DISK: 7,
         oversight_pb.ATTENTION_KIND_RESTORED: 7,

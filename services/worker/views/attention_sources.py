@@ -23,6 +23,7 @@ from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.money.accounts import format_person_balance
 from gig.v1 import oversight_service_pb2 as oversight_pb
+from services.runtime.clock import describe_skew
 from services.runtime.disks import Disk
 from services.runtime.logs import redact_error
 from services.runtime.metrics import BackupStatus
@@ -167,7 +168,7 @@ class FiringAlerts:
         )
 
 
-# --- Reviews, erasures, rounds and routers
+# --- Reviews, erasures, rounds, the clock and routers
 
 # Rounds are stale if none has run for this many wall seconds and for this many batch windows.
 STALE_AFTER_S = 30.0
@@ -266,6 +267,17 @@ def find_stale_rounds(sources: OverviewSources) -> Iterator[oversight_pb.Attenti
             "restart the server if it does not recover."
         ),
     )
+
+
+def find_clock_skew(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
+    """Yield an item if the market's clock differs from the system clock by more than the limit."""
+    if sentence := describe_skew(runtime.clock.skew_us()):
+        yield oversight_pb.AttentionItem(
+            id=runtime.market.derive_id("clock skew", runtime.market_id),
+            kind=oversight_pb.ATTENTION_KIND_CLOCK_SKEW,
+            since=timestamp(runtime.clock.now() // SECOND * SECOND),
+            sentence=sentence,
+        )
 
 
 def find_routers_down(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:

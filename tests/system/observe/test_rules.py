@@ -158,6 +158,11 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         disk("backups", free=0.9e9, size=10e9),
         [*disk("backups", free=1.1e9, size=10e9), *disk("large", free=11e9, size=1e12), *disk("gone", free=0, size=0)],
     ),
+    "ClockSkewed": (
+        5,
+        [f"gig_clock_skew_seconds{{{M}}} 61 61 61 61 -61+0x300"],
+        [f"gig_clock_skew_seconds{{{M}}} 60+0x300", 'gig_clock_skew_seconds{market="behind"} -60+0x300'],
+    ),
     "JobsStuck": (
         30,
         [f'gig_attention_items{{{M}, kind="stuck_job"}} 1+0x300'],

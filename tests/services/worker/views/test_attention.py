@@ -20,6 +20,7 @@ from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.oversight_service_pb2 import OpenReviewRequest, SetPolicyRequest
 from services.calls.call import Call
 from services.calls.caller import Caller
+from services.runtime.clock import MarketClock
 from services.runtime.disks import Disk
 from services.worker.methods.oversight_service import OversightService
 from services.worker.views.attention import find_people_concerned
@@ -219,3 +220,12 @@ async def test_a_disk_is_listed_below_a_tenth_of_its_size_unless_10_gb_are_free(
 
         disk.measure()
         assert await items() == {}
+
+
+async def test_clock_skew_is_listed_only_for_a_real_clock(pool) -> None:
+    async with broken_market(pool) as market:
+        items = list_of(market)
+        market.clock.not_before(MarketClock().now() + HOUR * SECOND)
+        assert "CLOCK_SKEW" not in await items()
+        market.clock.is_simulated = False
+        assert "ahead of the system clock" in (await items())["CLOCK_SKEW"].sentence
