@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from tests.deploy.manifests import ROOT
@@ -34,8 +35,10 @@ def is_ignored(path: Path) -> bool:
             continue
 
         # A pattern is anchored at the root of the build context, unless it starts with **.
-        pattern = pattern.removeprefix("**/") if pattern.startswith("**/") else f"/{pattern}"
-        if any(Path("/", part).match(pattern) for part in (path, *path.parents[:-1])):
+        names = pattern.removeprefix("**/").split("/")
+        starts = range(len(path.parts) if pattern.startswith("**/") else 1)
+        windows = (path.parts[start : start + len(names)] for start in starts)
+        if any(len(parts) == len(names) and all(map(fnmatchcase, parts, names)) for parts in windows):
             ignored = not line.startswith("!")
     return ignored
 
