@@ -64,7 +64,7 @@ def find_conflicts(
     # An old copy that is restored to the same path brings back values that others have replaced.
     for before, after in pairwise(history):
         if after.file_id != file_id:
-            reverted = merge_policies(after.policy, latest, before.policy)
+            reverted = merge_policies(after.policy, before.policy, latest)
             rows += diff_policies(merge_policies(reverted, merged, latest), merged, with_labels=True)
     return list(dict.fromkeys(rows))
 

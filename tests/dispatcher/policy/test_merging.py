@@ -143,6 +143,16 @@ def test_a_known_path_is_trusted_only_as_far_as_the_history_allows(publications,
     assert update(history, with_values((600, 600, ours)))[1] == ({"fares[0].base"} if is_conflict else set())
 
 
+@costly()
+@given(fares=st.lists(st.integers(601, 999), min_size=2, max_size=5, unique=True))
+@example(fares=[700, 800, 900])
+def test_an_old_copy_conflicts_however_often_the_desk_has_changed_the_value_since(fares) -> None:
+    publications = [("", 600), ("here", fares[0]), *(("", fare) for fare in fares[1:]), ("here", fares[-1])]
+    history = to_history([(path, (600, 600, fare)) for path, fare in publications])
+    for fare in fares[:-1]:
+        assert update(history, with_values((600, 700, fare)))[1] == {"fares[0].base"}
+
+
 def with_fares(rows: dict[str, int]) -> Policy:
     edited = copy_message(BASE)
     del edited.fares[:]
