@@ -61,7 +61,8 @@ def is_forgotten(state: MarketState, courier: courier_pb.Courier, now_us: int) -
     if courier.state == courier_pb.COURIER_STATE_OFFLINE or now_us < long_us:
         return False
 
-    active_us = get_last_work_s(courier) * SECOND
+    # An accepted job can end without any step, for example if its client cancels it.
+    active_us = max(get_last_work_s(courier), courier.free_time.seconds) * SECOND
     if jobs := [state.jobs[job_id] for job_id in courier.job_ids]:
         # A courier has no step to report during a trip, and cannot report one while the server is down.
         active_us = max(active_us, *(timestamp_us(job.assign_time) for job in jobs))

@@ -12,6 +12,7 @@ from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.driver import Chore, Driver, SimulatedPositions
 from gig.v1.courier_service_pb2 import SetBreakRequest
+from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.months_pb2 import Shift
 from tests.support.kit import SECRET, MarketHarness
 from tests.support.logs import violations
@@ -88,6 +89,19 @@ def test_a_shift_ends_when_it_is_both_12_hours_old_and_inactive_for_2_hours(firs
     assert (day.shift().gross_minor_units, day.shift().needs_check) == (paid_s, True)
     assert queries.couriers(day.market)["bo"].job_ids == ([day.job_id] if action == "PICKED_UP" else [])
     assert violations(day.log) == []
+
+
+@pytest.mark.parametrize("cancelled_s", [12 * HOUR - 60, 12 * HOUR + 60])
+def test_an_accepted_job_counts_as_activity_even_if_it_is_cancelled(cancelled_s) -> None:
+    day = Workday()
+    day.is_online_at(12 * HOUR - 300)
+    day.act("accept")
+    assert day.is_online_at(cancelled_s)
+    day.do(Command(CancelJobRequest(job_id=day.job_id, client_id="ann")))
+
+    day.market = Market.restore(day.market.snapshot())
+    assert day.is_online_at(cancelled_s + 2 * HOUR - 1)
+    assert not day.is_online_at(cancelled_s + 2 * HOUR)
 
 
 def test_a_trip_of_more_than_2_hours_is_not_inactivity() -> None:
