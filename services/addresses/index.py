@@ -51,7 +51,7 @@ TABLES = {
     "address_word": ("word",),
 }
 # The version of ``to_terms``. With a new one, each server builds its index again from the same file.
-TERMS_VERSION = 4
+TERMS_VERSION = 5
 # Wall seconds until a failed load begins again.
 RETRY_S = 10.0
 # Wall seconds for each statement of a load.

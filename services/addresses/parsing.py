@@ -92,8 +92,8 @@ def has_note(instructions: str, note: str) -> bool:
 def find_house_number(text: str, terms: Sequence[str], expected: str, area: Collection[str] = ()) -> str:
     """Return the house number of a text as it is written. Of several, take the first one beside the street's name.
 
-    A long number counts before that name or at the start of the text, unless it is the area's postcode or the
-    area's name follows it. Any other long number is a postcode.
+    A long number counts before that name or at the start of the text, unless it is the area's postcode and
+    occurs only once, or the area's name follows it. Any other long number is a postcode.
 
     Args:
         text: An address.
@@ -112,7 +112,8 @@ def find_house_number(text: str, terms: Sequence[str], expected: str, area: Coll
             is_long = form[:4].isdigit() and len(form) >= 4
             neighbours = to_terms(after)[:1] + ([] if is_long else to_terms(before)[-1:])
             is_beside = not name.isdisjoint(neighbours)
-            starts_area = form in area or any(term in area for term in neighbours if term not in name)
+            is_only_postcode = form in area and available[form] < 2
+            starts_area = is_only_postcode or any(term in area for term in neighbours if term not in name)
             is_postcode = is_long and (starts_area or (not is_beside and match.start() > 0))
             if Counter(to_terms(form)) <= available and not is_postcode:
                 # The house is 1200 in "1200 Mill Road 4B", and 4 in "Vaduz 9490 Mill Road 4".

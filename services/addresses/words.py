@@ -89,7 +89,9 @@ _ADDRESS_REWRITES = (
     (re.compile(r"\bad (?=\d00\b)"), "ad"),  # AD 500
 )
 # The country before a postcode (D-01067, FL 9495 Triesen), the end of a ZIP+4 code, and the sign before a house number.
-_IGNORED = re.compile(r"\b[A-Za-z]{1,2}-(?=\d{4})|^[A-Z]{2} ?(?=\d{4,5},? )|(?<=\b\d{5})-\d{4}\b|\b[nN]°")
+_IGNORED = re.compile(
+    r"\b[A-Za-z]{1,2}-(?=\d{4})|^[A-Z]{2} ?(?=\d{4,5},? )|\b(?i:fl) ?(?=\d{4}\b)|(?<=\b\d{5})-\d{4}\b|\b[nN]°"
+)
 # The type of street at the end of a compound.
 _ENDING = re.compile(r"(?<=..)(strasse|straat|gasse|platz|allee|weg|ring|damm|ufer|laan)\Z")
 # 01067, AD500, 1012AB or CB12AB.

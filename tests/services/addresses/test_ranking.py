@@ -90,3 +90,21 @@ def test_a_leading_postcode_is_never_the_house_number(
 def test_a_long_number_before_the_street_is_the_house_number(number, form, is_on_map) -> None:
     found = find_house(form.format(number), "Main Street", [number] if is_on_map else [], "21201 York")
     assert found == (HOUSE if is_on_map else STREET, number, "")
+
+
+@given(
+    prefix=st.sampled_from(["FL", "FL ", "FL-", "fl", "fl ", "Fl "]),
+    form=st.sampled_from(["{house}, {code} Triesen", "{house} {code} Triesen", "{code} Triesen, {house}"]),
+    space=st.sampled_from(["", " "]),
+    number=NUMBERS,
+)
+def test_fl_before_a_postcode_is_the_country_anywhere_in_the_text(prefix, form, space, number) -> None:
+    text = form.format(house=f"Im Sand{space}{number}", code=f"{prefix}9495")
+    assert find_house(text, "Im Sand", [number], "9495 Triesen") == (HOUSE, number, "")
+
+
+@pytest.mark.parametrize("city", ["New York 10001", "New York NY 10001-1234", "10001 New York"])
+@pytest.mark.parametrize("is_on_map", [False, True])
+def test_a_house_number_can_equal_the_postcode(city, is_on_map) -> None:
+    found = find_house(f"10001 Main Street, {city}", "Main Street", ["10001"] * is_on_map, "10001 New York")
+    assert found == (HOUSE if is_on_map else STREET, "10001", "")
