@@ -194,7 +194,7 @@ async def revert_database_on_failure(dsn: str, market_ids: Collection[str]) -> A
     connection = await Connector(dsn).connect()
     try:
         await connection.execute(query("lock_restores"))
-        old_objects = await _fetch_objects(connection)
+        old_objects = set(await _fetch_objects(connection))
         new_ids = set(market_ids) - await _fetch_market_ids(connection)
         try:
             yield
@@ -210,7 +210,7 @@ async def revert_database_on_failure(dsn: str, market_ids: Collection[str]) -> A
 
 
 async def _revert_database(dsn: str, old_objects: set[str], new_ids: set[str]) -> None:
-    """Delete the rows of the markets ``new_ids``. If no market is left, drop all objects except ``old_objects``."""
+    """Delete the rows of the markets ``new_ids``. If no market is left, drop our objects except ``old_objects``."""
     try:
         connection = await Connector(dsn).connect()
         try:
@@ -219,17 +219,29 @@ async def _revert_database(dsn: str, old_objects: set[str], new_ids: set[str]) -
                     for (table,) in await connection.fetch(query("market_tables"), _list_tables()):
                         await connection.execute(f"DELETE FROM {table} WHERE market_id = ANY ($1::text[])", new_ids)
                 if not await _fetch_market_ids(connection):
-                    for new_object in await _fetch_objects(connection) - old_objects:
-                        await connection.execute(f"DROP {new_object} CASCADE")
+                    objects = await _fetch_objects(connection)
+                    await _drop_objects(connection, {name for name in objects if objects[name]} - old_objects)
         finally:
             connection.terminate()
     except DATABASE_ERRORS as error:
         log.warning("cannot remove the partial restore from the database (%s): repeat the restore to replace it", error)
 
 
-async def _fetch_objects(connection: Connection) -> set[str]:
-    """Return the database's schemas, tables and other objects, each as the operand of a DROP statement."""
-    return {row[0] for row in await connection.fetch(query("database_objects"))}
+async def _fetch_objects(connection: Connection) -> dict[str, bool]:
+    """Return the database's objects as operands of DROP, and whether a dump or a migration has created each."""
+    tables = ["migration", *(_list_tables() if await _has_schema(connection) else ())]
+    return {row["name"]: row["is_ours"] for row in await connection.fetch(query("database_objects"), tables)}
+
+
+async def _drop_objects(connection: Connection, names: set[str]) -> None:
+    """Drop objects from ``_fetch_objects``. A schema stays if another application has created something in it."""
+    schemas = {name for name in names if name.startswith("schema ")}
+    for name in names - schemas:
+        await connection.execute(f"DROP {name} CASCADE")
+    for name in schemas:
+        with suppress(asyncpg.DependentObjectsStillExistError):
+            async with connection.transaction():  # a savepoint
+                await connection.execute(f"DROP {name}")
 
 
 async def _fetch_market_ids(connection: Connection) -> set[str]:

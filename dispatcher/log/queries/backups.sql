@@ -24,15 +24,21 @@ SELECT pg_advisory_lock(7164190004)
 
 -- name: database_objects
 -- Each schema of a user, and each object in one, as in "table IF EXISTS public.job". Parts of a table or of an
--- extension are left out, because they can only be dropped with it.
+-- extension are left out, because they can only be dropped with it. An object is ours if the transaction that created
+-- it (xmin) also created one of the tables $1. That covers all of a dump, which is loaded in one transaction.
 WITH
-    schemas AS (SELECT tableoid, oid FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'),
-    objects (catalog_id, object_id) AS (
+    schemas AS (SELECT tableoid, oid, xmin FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema'),
+    objects (catalog_id, object_id, creator) AS (
         TABLE schemas
-        UNION SELECT classid, objid FROM pg_depend WHERE (refclassid, refobjid) IN (TABLE schemas) AND deptype = 'n'
-        EXCEPT SELECT classid, objid FROM pg_depend WHERE objsubid = 0 AND deptype IN ('i', 'e')
+        UNION ALL SELECT classid, objid, xmin FROM pg_depend
+        WHERE (refclassid, refobjid) IN (SELECT tableoid, oid FROM schemas) AND deptype = 'n'
     )
-SELECT type || ' IF EXISTS ' || identity FROM objects, pg_identify_object(catalog_id, object_id, 0)
+SELECT type || ' IF EXISTS ' || identity AS name, creator IN (
+    SELECT creator FROM objects, unnest($1::text[]) AS name
+    WHERE catalog_id = 'pg_class'::regclass AND object_id = to_regclass(name)
+) AS is_ours
+FROM objects, pg_identify_object(catalog_id, object_id, 0)
+WHERE (catalog_id, object_id) NOT IN (SELECT classid, objid FROM pg_depend WHERE objsubid = 0 AND deptype IN ('i', 'e'))
 
 -- name: market_tables
 -- Those of these tables that exist and have rows by market. The table market is last, because others refer to it.

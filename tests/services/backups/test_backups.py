@@ -283,6 +283,25 @@ async def test_a_restore_that_is_interrupted_after_any_step_leaves_everything_as
     assert [*Path().iterdir()] == [Path("notes.txt")]
 
 
+async def test_a_failed_restore_keeps_what_another_application_has_created_meanwhile(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    others = "CREATE SCHEMA shop; CREATE TABLE shop.job (); CREATE TABLE orders (); CREATE TABLE analysis.notes ()"
+
+    async def fail(*_arguments: object) -> None:
+        await site.execute(others, dsn)
+        raise BackupError("failed")
+
+    await site.execute("CREATE SCHEMA analysis; CREATE VIEW analysis.jobs AS TABLE job")
+    await site.back_up()
+    dsn, expected_dsn = await site.create_database(), await site.create_database()
+    await site.execute(f"CREATE SCHEMA analysis; {others}", expected_dsn)
+
+    monkeypatch.setattr(restoring, "end_restore", fail)
+    assert (await site.gig("restore", site.backups, "--database-url", dsn)).exit_code == 1
+    assert await describe_database(dsn) == await describe_database(expected_dsn)
+
+
 async def test_a_restore_into_an_unusable_database_leaves_everything_as_it_was(site: Site) -> None:
     dsn = await site.create_database()
     await site.execute("CREATE TABLE job AS SELECT 'main' AS market_id", dsn)
