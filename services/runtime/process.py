@@ -11,6 +11,7 @@ import os
 import resource
 import signal
 import sys
+import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -32,6 +33,29 @@ def stop_event() -> asyncio.Event:
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     return stop
+
+
+@contextmanager
+def exit_on_termination() -> Iterator[None]:
+    """Raise SystemExit at the first SIGTERM or SIGHUP in a block, and ignore later ones so that its cleanup can finish.
+
+    A signal that is already ignored, as under ``nohup``, stays ignored. Only the main thread can handle signals.
+    """
+
+    def exit_once(number: int, _frame: object) -> None:
+        for handled in old_handlers:
+            signal.signal(handled, signal.SIG_IGN)
+        sys.exit(128 + number)
+
+    numbers = (signal.SIGTERM, signal.SIGHUP) if threading.current_thread() is threading.main_thread() else ()
+    old_handlers = {number: handler for number in numbers if (handler := signal.getsignal(number)) != signal.SIG_IGN}
+    try:
+        for number in old_handlers:
+            signal.signal(number, exit_once)
+        yield
+    finally:
+        for number, handler in old_handlers.items():
+            signal.signal(number, handler)
 
 
 def switch_threads_often() -> None:

@@ -29,6 +29,7 @@ from services.cli import options
 from services.cli.failures import USAGE, fail, report_violations, warn
 from services.cli.output import show_progress
 from services.cli.stored_log import check_stored_log, find_stored_database, run_database
+from services.runtime.process import exit_on_termination
 from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings, resolve
 from services.worker.recovery.restoring import restore as replay_events
@@ -143,7 +144,7 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
         _check_until(until, manifest.logs[market_id].last_sequence)
 
     verifier = LogVerifier()
-    with ExitStack() as undo:
+    with exit_on_termination(), ExitStack() as undo:
         settings = restoring.restore_settings(path, manifest, settings, undo)
         restoring.track_embedded_database(settings, undo)
         with run_database(settings.database_url, settings) as dsn:
@@ -179,7 +180,7 @@ async def _restore_log_files(folder: Path, settings: Settings, until: int | None
     _check_until(until, parts[-1].last)
 
     market_id = parts[0].market_id
-    with ExitStack() as undo:
+    with exit_on_termination(), ExitStack() as undo:
         restoring.track_embedded_database(settings, undo)
         with run_database(settings.database_url, settings) as dsn:
             async with restoring.revert_database_on_failure(dsn, [market_id]), await open_pool(dsn, 2) as pool:

@@ -8,6 +8,8 @@ import hashlib
 import json
 import secrets
 import shutil
+import signal
+import sys
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -281,6 +283,39 @@ async def test_a_restore_that_is_interrupted_after_any_step_leaves_everything_as
         await site.gig("restore", site.backups, "--database-url", dsn, "--until", len(site.log))
     assert await describe_database(dsn) == before
     assert [*Path().iterdir()] == [Path("notes.txt")]
+
+
+# Runs `gig`, which gets a signal at the last step of a restore, and another one while it cleans up.
+SIGNALLED_RESTORE = """
+import asyncio, signal
+from services.__main__ import main
+from services.backups import restoring
+
+def signal_before(step):
+    async def run(*arguments):
+        asyncio.get_running_loop().call_soon(signal.raise_signal, {number})
+        await step(*arguments)
+    return run
+
+signal.signal(signal.SIGHUP, signal.SIG_DFL)
+restoring.end_restore = signal_before(restoring.end_restore)
+restoring._revert_database = signal_before(restoring._revert_database)
+main()
+"""
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
+async def test_a_restore_that_is_ended_by_signals_leaves_everything_as_it_was(site: Site, number: int) -> None:
+    dsn = await site.create_database()
+    before = await describe_database(dsn)
+    command = "-c", SIGNALLED_RESTORE.format(number=int(number)), "restore", site.backups, "--database-url", dsn
+    process = await asyncio.create_subprocess_exec(sys.executable, *command, stderr=asyncio.subprocess.PIPE)
+    _, errors = await process.communicate()
+
+    assert (process.returncode, b"Traceback" in errors) == (128 + number, False), errors
+    assert await describe_database(dsn) == before
+    assert not any(Path().iterdir())
 
 
 async def test_a_failed_restore_keeps_what_another_application_has_created_meanwhile(
