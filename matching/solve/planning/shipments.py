@@ -62,6 +62,9 @@ MAX_PERTURBATIONS = 15
 # The work of an iteration for each stop, and more for each other stop of its run.
 STOP_WORK = 10 * MICRO
 STOP_PAIR_WORK = 1.5 * MICRO
+# The first iteration descends to a local optimum and cannot be interrupted. Its work grows with the cube of a run's
+# stops, at this price.
+DESCENT_WORK = 0.09 * MICRO
 # The work of trying a job in a run.
 INSERTION_WORK = 200 * MICRO
 # The work for each leg of each courier.
@@ -330,6 +333,8 @@ class _Part:
     def improve(self, iterations: int, budget: DeterministicTime, *, may_drop: bool = False) -> None:
         """Search for cheaper runs. With ``may_drop``, left-out jobs may take the place of others."""
         if budget.is_spent or not iterations or not (may_drop or any(self.runs)):
+            return
+        if DESCENT_WORK * max(map(len, self.runs)) ** 3 > budget.left_s:
             return
 
         data, activities = self._build_problem(may_drop=may_drop)

@@ -13,6 +13,7 @@ from random import Random
 from unittest.mock import patch
 
 import pytest
+import pyvrp
 from hypothesis import example, given
 from hypothesis import strategies as st
 
@@ -190,6 +191,15 @@ def test_a_very_long_tour_can_be_assigned_and_changed(size: Size) -> None:
     vans.change_job()
     vans.accept_offer()
     assert len(vans.bo.job_ids) == parcels + 2
+
+
+@pytest.mark.parametrize(("parcels", "is_searched"), [(10, True), (140, False)])
+def test_a_round_does_not_search_a_tour_whose_first_iteration_would_exceed_the_budget(parcels, is_searched) -> None:
+    vans = Vans(parcels, 50, Random(0))
+    vans.place("new", kind=types_pb.JOB_KIND_DELIVERY, goods=types_pb.GOODS_PARCEL, dropoff=vans.draw_door())
+    with patch.object(Vans, "do", MarketHarness.do), patch.object(pyvrp, "solve", wraps=pyvrp.solve) as solve:
+        vans.round()
+    assert solve.called == is_searched
 
 
 @pytest.mark.full
