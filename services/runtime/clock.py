@@ -78,10 +78,13 @@ def describe_skew(skew_us: int) -> str:
     # Round, because the two clocks are not read at the same instant.
     amount = format_duration(abs(skew_us) + SECOND // 2)
     direction = "ahead of" if skew_us > 0 else "behind"
-    remedy = f"stop the server for {amount}" if skew_us > 0 else "restart the server"
+    remedy = "restart the server"
+    if skew_us > 0:
+        remedy = f"stop the server for {amount} in total, at once or in several stops, or restore a backup"
     return (
         f"The market's clock is {amount} {direction} the system clock. If the system clock is wrong, correct it. "
-        f"Otherwise bookings and deadlines are off by that much: {remedy}. See docs/guides/production.md."
+        f"Otherwise bookings and deadlines are off by that much: {remedy}. "
+        'See "Correct a wrong clock" in docs/guides/production.md.'
     )
 
 

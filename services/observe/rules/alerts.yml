@@ -230,7 +230,7 @@ groups:
         annotations:
           summary: "{{ $labels.market }}: the market's clock differs from the system clock by {{ $value | humanizeDuration }}"
           people: "Bookings are rejected or served at the wrong time, and timesheets show wrong times."
-          action: "Check the system clock. If it is right, restart a market that is behind, and stop one that is ahead for as long as the skew."
+          action: "Check the system clock. If it is right, restart a market that is behind. For one that is ahead, see 'Correct a wrong clock' in docs/guides/production.md."
           page: *page
       - alert: WebhooksBehind
         expr: gig_webhooks_failing > 0 or gig_webhook_lag_seconds > 60

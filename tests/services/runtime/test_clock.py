@@ -36,6 +36,8 @@ def test_each_skew_is_logged_once_and_never_corrected(
     warnings = [record.getMessage() for record in caplog.records if record.levelname == "WARNING"]
     for warning, amount in zip(warnings, ("1 min 1 s", "2 h 0 min", "1 min 1 s"), strict=True):
         assert f"is {amount} {text} the system clock" in warning
+        assert "Correct a wrong clock" in warning
+        assert ("restore a backup" in warning) == (sign > 0)
 
 
 def test_a_log_from_the_future_causes_skew_until_the_system_clock_reaches_its_end(system_us: list[int]) -> None:
