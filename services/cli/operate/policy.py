@@ -139,7 +139,7 @@ def publish(
             merged = merge_policies(past.file_policy, new, latest)
             if not overwrite:
                 conflicts = find_conflicts(past.history, file_id, merged, latest, has_gaps=past.history_has_gaps)
-                _reject_conflicts(name, conflicts)
+                _reject_conflicts(name, conflicts, is_new_path=all(entry.file_id != file_id for entry in past.history))
 
             if rows := diff_policies(merged, new, with_labels=True):
                 _show_rows(f"{name} is missing changes that were made elsewhere:", rows)
@@ -173,13 +173,20 @@ def _compute_file_id(path: Path) -> str:
     return hashlib.sha256(bytes(path.resolve())).hexdigest()
 
 
-def _reject_conflicts(name: str, rows: list[tuple[str, str, str, str]]) -> None:
+def _reject_conflicts(name: str, rows: list[tuple[str, str, str, str]], *, is_new_path: bool) -> None:
     """List the conflicts and end the command, if there are any."""
     if rows:
         _show_rows(f"{name} conflicts with changes that were made elsewhere, or may have been:", rows)
+        if is_new_path:
+            typer.echo(
+                f"{name} has never been published from this path, as after a move or a restore. "
+                "These conflicts may therefore be your own earlier edits.",
+                err=True,
+            )
         text = (
             "nothing is published. To keep a value of the market, write it into the file. "
-            "To publish the file's values of these parameters, add --update --overwrite"
+            "To publish the file's values of these parameters, add --update --overwrite, "
+            "which keeps the market's other changes"
         )
         fail(text, FAILED)
 

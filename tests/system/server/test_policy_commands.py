@@ -208,6 +208,8 @@ async def test_an_update_publishes_nothing_if_both_sides_have_changed_a_paramete
                 assert (rejected.exit_code, file.read_text("utf-8")) == (1, text)
                 assert "tax_basis_points: 8.87 % in the market, 9 % in the file" in rejected.stderr
                 assert "hourly_wage" not in rejected.stderr
+                assert ("never been published from this path" in rejected.stderr) == (path != "same")
+                assert "keeps the market's other changes" in rejected.stderr
             assert (await desk.policy()).policy.version == 3
 
             assert (await publish("--update", "--overwrite")).exit_code == 0
