@@ -18,7 +18,7 @@ from load_tests.load_generator.processes.cluster import Heartbeats, LocalCluster
 from load_tests.load_generator.processes.partition import Network, open_network
 from load_tests.load_generator.processes.server import UNLIMITED, prepare_city_flags
 from services.cli.stored_log import verify_stored
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.runtime.settings import resolve
 
 MARKETS = ("north", "south")

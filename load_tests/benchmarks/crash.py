@@ -21,7 +21,7 @@ from load_tests.cities.city import GeneratedCity
 from load_tests.load_generator.people.scenario import LoadScenario
 from load_tests.load_generator.processes.server import ServerProcess, make_data_directory, prepare_city_flags
 from services.cli.stored_log import verify_stored
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.runtime.settings import resolve
 
 SPEED = 60.0

@@ -6,7 +6,6 @@ import json
 import os
 import secrets
 import signal
-import socket
 import subprocess
 import time
 from collections.abc import Sequence
@@ -14,10 +13,10 @@ from dataclasses import dataclass, field
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
-from random import SystemRandom
 from typing import Literal, get_args
 
 from services.local.nats_programs import find_nats_server
+from services.local.ports import HOST, free_port
 from services.runtime.nats import NatsError
 from services.runtime.process import end_with_parent
 
@@ -25,9 +24,6 @@ START_LIMIT_S = 30.0
 STOP_LIMIT_S = 10.0
 CHECK_EVERY_S = 0.01
 MAX_PAYLOAD = 8 << 20  # bytes
-HOST = "127.0.0.1"
-# Below the ports that Linux gives to outgoing connections, so that a stopped server finds its ports free again.
-PORTS = range(10_000, 32_000)
 PERMISSIONS = Path(__file__).with_name("nats_permissions.conf")
 
 User = Literal["edge", "worker", "feed", "operator"]
@@ -222,15 +218,3 @@ def _fetch_monitoring_page(monitor_port: int, path: str) -> bytes | None:
         return None
     finally:
         connection.close()
-
-
-def free_port() -> int:
-    """Return a port that no process uses."""
-    while True:
-        port = SystemRandom().choice(PORTS)
-        with socket.socket() as probe:
-            try:
-                probe.bind((HOST, port))
-            except OSError:
-                continue
-            return port

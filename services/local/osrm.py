@@ -28,7 +28,7 @@ from geo.travel.roads.building import Routes
 from geo.travel.roads.files import RoadsError
 from geo.units import Floats
 from services.local.installations import get_installation_folder, list_newest_first, move_into_place
-from services.local.nats import HOST, free_port
+from services.local.ports import HOST, free_port
 from services.runtime.process import end_with_parent
 
 # --- Finding and installing

@@ -20,7 +20,7 @@ from prometheus_client import Histogram
 
 from geo.travel.roads.files import RoadsError
 from services.local import osrm
-from services.local.nats import HOST, free_port
+from services.local.ports import HOST, free_port
 from services.routing.client import RouterClient, RouterError
 from services.runtime.logs import redact_error
 from services.runtime.tasks import wait_for

@@ -13,7 +13,7 @@ from gig.client import (
 )
 from gig.client.errors import CallError
 from load_tests.load_generator.processes.partition import Wire
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.hand_market import HandMarket
 from tests.support.signing import WALLET
 

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from load_tests.load_generator.processes.server import ServerProcess, copy_empty_database, make_scratch_directory
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.street_maps import write_village
 
 # The options of a co-operative in the village of street_maps.

@@ -32,7 +32,7 @@ from load_tests.load_generator.people.people import RECONNECT_OPTIONS
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, running_server
 from services.calls.contract import METHODS, get_method_path
 from services.cli.stored_log import open_stored_log
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.runtime.settings import resolve
 from tests.support.fuzz.background import BackgroundTraffic, random_job, random_position
 from tests.support.fuzz.contract import WITH_CONTROL_CHARACTERS, nested

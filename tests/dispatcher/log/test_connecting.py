@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from dispatcher.log.connecting import Connector, split_url_by_host
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.hosting import reachable
 
 

@@ -14,7 +14,7 @@ from playwright.async_api import Page
 from gig.client import AsyncOperatorClient, AsyncRiderClient, ride
 from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_ASSIGN_JOB
 from load_tests.load_generator.processes.server import ServerProcess, running_server
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.browser import running_browser
 from tests.support.interventions import agreed
 from tests.system.clients.conftest import LIMIT_S, Run

@@ -16,7 +16,7 @@ import pytest
 
 from gig.v1 import job_service_pb2_grpc as job_rpc
 from load_tests.load_generator.processes.cluster import LocalCluster, running_cluster
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.processes import metric_of
 from tests.support.signing import signed_channel
 from tests.support.stream import place_request

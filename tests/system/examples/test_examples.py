@@ -20,7 +20,7 @@ from typer.testing import CliRunner
 from gig.client import AsyncRiderClient, ride
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.cli.main import app
-from services.local.nats import free_port
+from services.local.ports import free_port
 
 ROOT = Path(__file__).parents[3]
 EXAMPLES = ROOT / "examples"

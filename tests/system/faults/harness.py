@@ -22,7 +22,7 @@ from load_tests.cities.city import GeneratedCity
 from load_tests.load_generator.people.scenario import POLL_S, LoadScenario
 from load_tests.load_generator.processes.server import ServerProcess, make_data_directory
 from services.cli.main import app
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.local.postgres import EmbeddedPostgres, find_postmaster_pid
 from tests.support.patience import patient_policy
 

@@ -13,7 +13,8 @@ import trustme
 from nats.aio.msg import Msg
 from nats.js.api import StreamConfig
 
-from services.local.nats import LocalNats, TlsFiles, free_port
+from services.local.nats import LocalNats, TlsFiles
+from services.local.ports import free_port
 from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import NatsError, connect_nats
 from services.runtime.settings import SettingsError

@@ -12,7 +12,7 @@ import pytest
 from aiohttp import test_utils, web
 
 from services.local import prometheus
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.observe import curves
 from services.observe.boards import BOARDS
 from services.observe.boards.parts import Board, Row, Unit, build_alerts_panel, lines, number

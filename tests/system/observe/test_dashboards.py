@@ -29,7 +29,7 @@ from gig.v1.events_pb2 import Event
 from load_tests.load_generator.processes.server import ServerProcess
 from load_tests.simulation.busy_market import BusyMarket
 from services.local import prometheus
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.local.postgres import EmbeddedPostgres
 from services.observe.boards.parts import STATE
 from tests.dispatcher.measures.conftest import halves

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from load_tests.load_generator.processes.server import list_process_tree
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.tools import require_program
 from tests.system.observe.client import PrometheusClient
 

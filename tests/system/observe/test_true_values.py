@@ -14,7 +14,7 @@ import numpy as np
 import pytest
 
 from dispatcher.core.times import MINUTE_US
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.measures import oracle
 from tests.support.measures.days import find_week_end, generate_day
 from tests.support.tools import require_program

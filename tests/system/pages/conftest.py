@@ -16,7 +16,7 @@ from playwright.async_api import Browser, CDPSession, ConsoleMessage, Page, View
 from load_tests.cities.city import GeneratedCity
 from load_tests.load_generator.demo.demonstration import Demonstration, DemoSettings
 from load_tests.load_generator.processes.server import ServerProcess, make_data_directory
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.browser import running_browser
 from tests.support.map_tiles import write_tiles
 from tests.system.pages.desk import Desk

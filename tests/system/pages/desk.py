@@ -17,7 +17,7 @@ from gig.v1 import job_service_pb2_grpc as job_rpc
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.browser import check_accessible
 from tests.support.stream import CourierClient, place_request
 

@@ -24,7 +24,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.access_service_pb2 import SignOutRequest
 from gig.v1.rating_service_pb2 import ListRatingsRequest
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.browser import check_accessible
 from tests.system.pages.phone import Phone, phone_with
 

@@ -22,7 +22,7 @@ from gig.client import AsyncRiderClient, Retries, Server, delivery, place
 from load_tests.load_generator.processes.replication import ReplicatedPostgres, run_sql
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
 from services.cli.main import app
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.local.postgres import EmbeddedPostgres
 from tests.support.browser import PATIENCE, check_accessible
 from tests.support.hosting import running_postgres

@@ -12,7 +12,7 @@ from playwright.async_api import Browser, expect
 
 from gig.client import AsyncRiderClient, delivery, place
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.browser import check_accessible
 from tests.system.pages.conftest import DemoServer
 from tests.system.pages.phone import phone_with

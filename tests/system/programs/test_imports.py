@@ -133,10 +133,22 @@ def test_a_command_that_calls_a_server_does_not_import_the_market(call: str, mor
     assert imported & {*HEAVY, *OF_THE_SERVER} <= {"grpc", *CALLS[call]}
 
 
-def test_a_server_does_not_import_the_libraries_that_write_documents_or_solve_rounds() -> None:
-    ended = python("import sys, services.server, services.cluster.worker; print(*sys.modules)")
+LARGE_SCIPY = ("scipy.optimize", "scipy.sparse", "scipy.spatial", "scipy.special", "scipy.stats")
+NETWORKING = ("aiohttp", "asyncpg", "grpc", "nats")
+# The entry module of each program, and the libraries that it imports only on first use, or never.
+NOT_IMPORTED = {
+    "gig.research": NETWORKING,
+    "load_tests.experiments.replay_command": NETWORKING,
+    "services.cli.server.serve, services.server": ("jinja2", "nats", "reportlab"),
+    "services.cluster.worker": ("jinja2", "reportlab"),
+}
+
+
+@pytest.mark.parametrize("modules", NOT_IMPORTED)
+def test_a_program_starts_without_the_libraries_that_it_may_not_need(modules: str) -> None:
+    ended = python(f"import sys, {modules}; print(*sys.modules)")
     assert ended.returncode == 0, ended.stderr
-    assert {"reportlab", "jinja2", "ortools", "scipy.sparse", "scipy.special"}.isdisjoint(ended.stdout.split())
+    assert {"ortools", *LARGE_SCIPY, *NOT_IMPORTED[modules]} & set(ended.stdout.split()) == set()
 
 
 def test_without_the_research_extra_a_command_that_needs_it_says_what_installs_it() -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from dispatcher.log.store import open_pool
 from load_tests.load_generator.processes.server import make_scratch_directory
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.local.postgres import EmbeddedPostgres, SystemUser
 from tests.support.tools import require_program
 

@@ -17,7 +17,7 @@ from dispatcher.log.files import write_log
 from dispatcher.measures.report import compute_reading
 from load_tests.simulation.busy_market import BusyMarket
 from services.cli.main import app
-from services.local.nats import free_port
+from services.local.ports import free_port
 from services.local.postgres_programs import INSTALLED
 from services.runtime.metrics import serve_status
 from services.runtime.process_pool import ProcessPool

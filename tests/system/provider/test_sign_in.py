@@ -16,7 +16,7 @@ from gig.client import AsyncOperatorClient
 from gig.v1.access_service_pb2 import SignOutRequest
 from load_tests.load_generator.processes.server import running_server
 from services.edge.auth.claims import subject_to_id
-from services.local.nats import free_port
+from services.local.ports import free_port
 from tests.support.browser import running_browser
 
 HERE = Path(__file__).parent
