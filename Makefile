@@ -15,7 +15,7 @@ LOCK := $(UV) pip compile --quiet --universal --python-version 3.11 --generate-h
 # Nothing is compiled in advance, so Python must keep what it compiles at the first import.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run install test test-full test-slow test-system coverage docs dashboards messages setup setup-system format check check-web check-wheel audit lock clean
+.PHONY: run install test test-critical test-system test-slow coverage docs dashboards messages setup setup-system format check check-web check-wheel audit lock clean
 
 run: $(VENV)/.demo
 	@$(VENV)/bin/gig demo
@@ -28,23 +28,25 @@ install: $(VENV)/.demo
 test: setup
 	$(VENV)/bin/pytest
 
-# Those of them that also have a full size: more examples, longer replays and all cases.
-test-full: setup
-	$(VENV)/bin/pytest --full -m sized
+# The privacy, collusion, erasure and snapshot tests at their full size. tests/sizes.py lists them.
+test-critical: setup
+	$(VENV)/bin/pytest --full -m "sized and critical"
 
-# The long soaks and searches, of which CI runs a short case. Run them before a release.
-test-slow: setup-system
-	$(VENV)/bin/pytest --slow -m sized
-	$(VENV)/bin/pytest --slow -m sized tests/system
-
-# The other tests. Those that need Chromium, Prometheus or PgBouncer are skipped without it.
+# The system tests that only test-slow runs: Ray is a large download, and a calibration takes minutes.
+SLOW := tests/system/cluster/test_ray.py tests/system/research/test_calibrated_city.py
 # A cluster under load runs alone: it takes a worker that other tests keep from the processors for a failed one.
 ALONE := tests/system/cluster/test_under_load.py tests/system/cluster/test_demonstration.py
-# So does a calibration: it needs a minute of processor time, and beside other tests it can exceed its time limit.
-ALONE += tests/system/research/test_calibrated_city.py
-test-system: setup-system
-	$(VENV)/bin/pytest tests/system $(ALONE:%=--ignore %)
+
+# The tests with child servers and browsers. Those that need Chromium, Prometheus or PgBouncer are skipped without it.
+test-system: setup $(VENV)/.node
+	$(VENV)/bin/pytest tests/system $(SLOW:%=--ignore %) $(ALONE:%=--ignore %)
 	$(VENV)/bin/pytest -n 0 $(ALONE)
+
+# Everything that CI leaves out: all tests at their largest size, Ray and the calibration. Run it before a release.
+test-slow: setup-system
+	$(VENV)/bin/pytest --slow -m sized
+	$(VENV)/bin/pytest --slow -m sized tests/system $(SLOW:%=--ignore %)
+	$(VENV)/bin/pytest --slow -n 0 $(SLOW)
 
 # Write the JSON of the Grafana dashboards, from services/observe/boards.
 dashboards: setup
@@ -65,7 +67,7 @@ docs: setup
 # Everything for development and research.
 setup: $(VENV)/.ready
 
-# Also Ray and Node.js, which the system tests need.
+# Also Node.js and Ray, so that every test in tests/system can run.
 setup-system: $(VENV)/.system
 
 $(VENV)/.uv: locks/uv.lock
@@ -106,7 +108,7 @@ $(VENV)/.web-tools: .ci/web-tools/package.json .ci/web-tools/package-lock.json $
 	@touch $@
 
 $(VENV)/.system: locks/system.lock $(VENV)/.ready $(VENV)/.node
-	@echo "Installing Ray into $(VENV), for the system tests."
+	@echo "Installing Ray into $(VENV)."
 	@$(INSTALL_LOCKED) locks/system.lock
 	@touch $@
 

@@ -17,7 +17,6 @@ TUTORIALS = "tests/system/test_tutorials.py::test_every_command_and_every_piece_
 UNITS = {
     # Modules of tests/system/server that are not named below share one server.
     "tests/system/server/": 130,
-    "tests/system/cluster/test_ray.py": 90,
     "tests/system/clients/": 80,
     "tests/system/provider/": 40,
     "tests/system/server/test_life.py": 40,
@@ -46,7 +45,6 @@ UNITS = {
     "tests/system/pages/test_taxi_evening.py": 70,
     "tests/system/pages/test_proofs.py": 45,
     "tests/system/research/test_experiments.py": 50,
-    "tests/system/research/test_calibrated_city.py": 50,
     "tests/system/research/test_scarce_days.py": 35,
     "tests/system/observe/test_dashboards.py": 25,
     "tests/system/observe/test_true_values.py": 10,

@@ -3,7 +3,7 @@
 A test has two sizes if it is a property, or if it or one of its fixtures uses the fixture ``size``. A small run leaves
 out tests and cases with the mark ``full``. The mark ``sampled`` gives that mark to three of four cases of a test.
 ``--full -m sized`` runs all that a small run has not proved. ``--slow`` has the same tests and assertions, with more
-examples and longer soaks.
+examples and longer soaks. CI runs the full size only of the tests in ``CRITICAL``.
 """
 
 from __future__ import annotations
@@ -16,6 +16,29 @@ import pytest
 from hypothesis import is_hypothesis_test, settings
 
 T = TypeVar("T")
+
+# The privacy, collusion, erasure and snapshot tests: modules and folders.
+CRITICAL = (
+    "tests/dispatcher/core/test_redaction.py",
+    "tests/dispatcher/explain/test_privacy.py",
+    "tests/dispatcher/log/test_retention.py",
+    "tests/dispatcher/market/engine/test_collusion_model.py",
+    "tests/dispatcher/market/engine/test_market_model.py",
+    "tests/dispatcher/market/engine/test_renaming.py",
+    "tests/dispatcher/market/engine/test_similar_ids.py",
+    "tests/dispatcher/market/people/",
+    "tests/dispatcher/market/travel/test_disclosure.py",
+    "tests/dispatcher/market/travel/test_rough_places.py",
+    "tests/dispatcher/market/travel/test_tracking.py",
+    "tests/dispatcher/measures/test_measures.py",
+    "tests/services/feed/test_redaction.py",
+    "tests/services/reports/test_evidence.py",
+    "tests/services/reports/test_reading.py",
+    "tests/services/served/test_after_erasure.py",
+    "tests/services/served/test_twin_markets.py",
+    "tests/services/worker/privacy/",
+    "tests/services/worker/recovery/",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,13 +68,15 @@ def costly(**more: Any) -> settings:
 
 
 def mark_sizes(items: list[pytest.Item]) -> None:
-    """Mark the cases that a sample leaves out as ``full``, and the tests that do more in a full run as ``sized``."""
+    """Add the marks ``full`` (left out of a sample), ``sized`` (does more in a full run) and ``critical``."""
     for _, cases in groupby(items, key=lambda item: item.nodeid.partition("[")[0]):
         for number, item in enumerate(cases):
             if number % 4 and item.get_closest_marker("sampled"):
                 item.add_marker("full")
             if _is_sized(item):
                 item.add_marker("sized")
+            if item.nodeid.startswith(CRITICAL):
+                item.add_marker("critical")
 
 
 def _is_sized(item: pytest.Item) -> bool:

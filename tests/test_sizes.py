@@ -1,0 +1,13 @@
+"""CI runs the critical tests at full size."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.sizes import CRITICAL
+
+ROOT = Path(__file__).parents[1]
+
+
+def test_every_critical_path_exists() -> None:
+    assert [path for path in CRITICAL if not (ROOT / path).exists()] == []
