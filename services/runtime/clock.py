@@ -88,6 +88,20 @@ def describe_skew(skew_us: int) -> str:
     )
 
 
+class SimulatedClock(MarketClock):
+    """A running clock that starts at ``start_us`` instead of the time of the wall clock."""
+
+    is_simulated = True
+
+    def __init__(self, start_us: int, speed: float = 1.0) -> None:
+        self._start_us = start_us
+        super().__init__(speed)
+
+    def begin(self) -> None:
+        super().begin()
+        self._base_us = self._start_us
+
+
 class SharedClock(MarketClock):
     """A clock that a simulation moves. All processes that open its file see the same time.
 

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import timedelta
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Annotated, Any, Literal, Self, TypeVar, get_args, overload
@@ -21,6 +22,7 @@ from urllib.parse import urlsplit
 import platformdirs
 from pydantic import (
     AfterValidator,
+    AwareDatetime,
     BeforeValidator,
     Field,
     PrivateAttr,
@@ -36,6 +38,7 @@ from yarl import URL
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.time_zones import parse_time_zone
+from dispatcher.core.times import END_OF_EVENTS_S, EPOCH
 from geo.zones.documents import MAX_BYTES
 
 PREFIX = "GIG_"
@@ -359,6 +362,13 @@ class Settings(BaseSettings):
     )
     clock_speed: float = Field(
         1.0, gt=0, le=3600, description="Speed of the market's clock. 1 is real time; demonstrations run faster."
+    )
+    clock_start: AwareDatetime | None = Field(
+        None,
+        ge=EPOCH,
+        lt=EPOCH + timedelta(seconds=END_OF_EVENTS_S),
+        description="Time at which the market's clock starts, such as 2026-03-31T23:50Z, to test a night tariff or the "
+        "end of a month. Never set it in production. A market whose log ends later continues from there.",
     )
     clock_file: Path | None = Field(
         None,

@@ -15,6 +15,7 @@ from google.protobuf.message_factory import GetMessageClass
 
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.roles import Role
+from dispatcher.core.times import to_unix_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.addresses.index import AddressIndex
 from services.addresses.ranking import AddressSource
@@ -24,7 +25,7 @@ from services.calls.methods import METHOD_TABLE
 from services.calls.tracing import add_tracing
 from services.calls.worker import SESSION, TRACK, Outbox
 from services.routing.router import Routers
-from services.runtime.clock import MarketClock, SharedClock
+from services.runtime.clock import MarketClock, SharedClock, SimulatedClock
 from services.runtime.disks import Disk
 from services.runtime.metrics import BackupStatus, ServiceMetrics
 from services.runtime.settings import Settings
@@ -258,6 +259,8 @@ class MarketSupervisor:
         clock: MarketClock
         if settings.clock_file:
             clock = SharedClock(settings.clock_file, settings.clock_speed)
+        elif settings.clock_start:
+            clock = SimulatedClock(to_unix_us(settings.clock_start), settings.clock_speed)
         else:
             clock = MarketClock(settings.clock_speed)
 

@@ -166,6 +166,7 @@ WORKER_SETTINGS = (
     "take_over",
     "first_operator",
     "allow_private_endpoints",
+    "clock_start",
     "clock_file",
     "run_prometheus",
     *ATTENTION,
