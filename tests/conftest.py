@@ -85,9 +85,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("full")])
         items[:] = [item for item in items if not item.get_closest_marker("full")]
 
-    # The demonstration keeps a processor busy from its first use on, so its modules come last in their unit.
-    demo_modules = {item.path for item in items if "demo" in item.fixturenames}
-    items.sort(key=lambda item: (longest_first(item.nodeid), item.path in demo_modules))
+    items.sort(key=lambda item: longest_first(item.nodeid))
 
 
 @pytest.fixture(scope="session")

@@ -34,11 +34,10 @@ from services.worker.market_host import MarketHost
 from services.worker.views.attention import find_rare_items
 from tests.support.hosting import market_host, until_accepting
 from tests.support.kit import place_at, spec
+from tests.support.times import START_US
 
 JOBS = 6
 COURIERS = 10
-# Wednesday, 11 March 2026, at 15:10 UTC. With today's time, an hour, a day or a month could end during a test.
-START_US = 1_773_241_800 * SECOND
 # A queue zone that contains all of them, and an empty one.
 SQUARE = "[[{0},40.7],[{1},40.7],[{1},40.8],[{0},40.8],[{0},40.7]]"
 ZONES = (

@@ -23,11 +23,12 @@ from gig.v1.job_service_pb2 import PlaceJobRequest
 from services.local.nats import LocalNats, TlsFiles
 from services.local.postgres import EmbeddedPostgres
 from services.routing.router import Router
-from services.runtime.clock import MarketClock
+from services.runtime.clock import MarketClock, SimulatedClock
 from services.runtime.metrics import ServiceMetrics
 from services.runtime.settings import SNAPSHOT_EVERY
 from services.worker.market_host import MarketConfig, MarketHost
 from tests.support.kit import spec
+from tests.support.times import START_US
 
 OLD_US = 7 * 86_400 * SECOND
 _numbers = itertools.count()
@@ -92,7 +93,7 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     writer.close()
 
 
-class ResumingClock(MarketClock):
+class ResumingClock(SimulatedClock):
     """A running clock that continues an old log at its end. Else the measures would count each hour since then."""
 
     is_simulated = True
@@ -124,7 +125,7 @@ def market_host(
     )
     metrics = ServiceMetrics(registry if registry is not None else CollectorRegistry())
     return MarketHost(
-        pool, config, clock or ResumingClock(), metrics, snapshot_every, router=router, allow_private=True
+        pool, config, clock or ResumingClock(START_US), metrics, snapshot_every, router=router, allow_private=True
     )
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from load_tests.load_generator.processes.server import ServerProcess, copy_empty_database, make_scratch_directory
 from services.local.ports import free_port
 from tests.support.street_maps import write_village
+from tests.support.times import AT_START
 
 # The options of a co-operative in the village of street_maps.
 OPTIONS = (
@@ -40,7 +41,7 @@ OPTIONS = (
 
 
 class MarketFolder:
-    """``url``: the address of the server's pages. ``server``: takes all but its ports from the folder's settings."""
+    """``url``: the address of the server's pages. ``server``: has the folder's settings, free ports and START."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -48,7 +49,7 @@ class MarketFolder:
         http = f"127.0.0.1:{free_port()}"
         self.url = f"http://{http}"
         flags = "--config", str(path / "gig.toml"), "--grpc-address", self._grpc, "--http-address", http
-        self.server = ServerProcess(*flags, data_dir=None, output=path / "server.log")
+        self.server = ServerProcess(AT_START, *flags, data_dir=None, output=path / "server.log")
 
     async def gig(self, *arguments: str) -> str:
         """Run a command in the folder, and return what it prints."""

@@ -24,6 +24,7 @@ from services.runtime.settings import resolve
 from services.server import Server
 from tests.support.broken import SolverThread
 from tests.support.signing import plant
+from tests.support.times import START
 
 # Settings of a server without practical limits on calls.
 NO_LIMITS = {"calls_per_second": 1e6, "capacity": 1e6, "calls_in_flight": 100_000, "pings_per_second": 1e7}
@@ -101,13 +102,13 @@ async def new_database(postgres: EmbeddedPostgres) -> str:
 
 @asynccontextmanager
 async def serving(postgres: EmbeddedPostgres, **settings: Any) -> AsyncIterator[ServerTask]:
-    """Yield a server that accepts the tests' tokens. It gets a new database unless the settings name one."""
+    """Yield a server that accepts the tests' tokens. By default, it gets a new database and starts at START."""
     if "database_url" not in settings:
         settings["database_url"] = await new_database(postgres)
     folder = make_scratch_directory()
     plant(folder)
     try:
-        async with ServerTask(folder, **settings) as server:
+        async with ServerTask(folder, **{"clock_start": START} | settings) as server:
             yield server
     finally:
         shutil.rmtree(folder)

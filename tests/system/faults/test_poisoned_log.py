@@ -25,7 +25,6 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, make_data_directory
-from services.runtime.clock import MarketClock
 from tests.support.broken import broken_market, broken_policy
 from tests.support.hosting import running_postgres
 from tests.support.kit import spec
@@ -33,6 +32,7 @@ from tests.support.poison import valid_day
 from tests.support.processes import exported_by
 from tests.support.signing import signed_channel
 from tests.support.stream import go_online, place_request
+from tests.support.times import AT_START
 from tests.system.in_process import serving
 
 OFFERED = job_pb.JOB_STATE_OFFERED
@@ -56,7 +56,6 @@ async def poisoned_log(pool: asyncpg.Pool, market_id: str) -> None:
     chosen.jobs.max_wait.seconds = 86_400
     chosen.couriers.ClearField("silence_limit")
     async with broken_market(pool, market_id, chosen=chosen) as market:
-        market.clock.not_before(MarketClock().now())  # a server with the real clock goes on with this log
         for job_id in ("saturated", "no-offer", "not-applied"):
             command = Command(PlaceJobRequest(client_id="eve", spec=spec()), item_id=job_id)
             events = market.host.market.decide(command, market.clock.now())
@@ -141,7 +140,7 @@ async def test_a_server_with_an_event_that_cannot_be_applied_ends_with_one_clear
         await store.append([*log, events_pb.Event(sequence=10, time=log[-1].time, job_queued={"job_id": "no"})])
         await pool.close()
     output = folder / "server.log"
-    server = ServerProcess(data_dir=folder, output=output)
+    server = ServerProcess(AT_START, data_dir=folder, output=output)
     with pytest.raises(ServerFailed, match=r"event 10 \(job_queued\) on the log of market .*gig restore --until 9,"):
         await server.start()
     assert await server.wait() == 1

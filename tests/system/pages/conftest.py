@@ -1,29 +1,25 @@
-"""A demonstration of a small city on a real server, and a real browser that shows it."""
+"""A real server for a small city, and a real browser that shows its pages."""
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import shutil
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from typing import Any
 
-import numpy as np
 import pytest
 from playwright.async_api import Browser, CDPSession, ConsoleMessage, Page, ViewportSize
 
 from load_tests.cities.city import GeneratedCity
-from load_tests.load_generator.demo.demonstration import Demonstration, DemoSettings
 from load_tests.load_generator.processes.server import ServerProcess, make_data_directory
 from services.local.ports import free_port
 from tests.support.browser import running_browser
 from tests.support.map_tiles import write_tiles
+from tests.support.times import AT_START
 from tests.system.pages.desk import Desk
 
 SPEED = 60
-COURIERS = 16
-JOBS_PER_MINUTE = 1.0
 VIEWPORT: ViewportSize = {"width": 1300, "height": 900}
 # Most of the CPU time of a page goes into drawing its map and its charts.
 LARGE_LIBRARIES = ["*/maplibre-gl.js", "*/plotly.min.js"]
@@ -50,6 +46,7 @@ async def serving(city: GeneratedCity, *flags: str) -> AsyncIterator[DemoServer]
     write_tiles(folder / "city.pmtiles", "protomaps")
 
     process = ServerProcess(
+        AT_START,
         "--policy",
         "city",
         "--clock-speed",
@@ -71,20 +68,6 @@ async def serving(city: GeneratedCity, *flags: str) -> AsyncIterator[DemoServer]
     finally:
         await process.stop()
         shutil.rmtree(folder)
-
-
-@pytest.fixture(scope="package")
-async def demo() -> AsyncIterator[DemoServer]:
-    """Return a server with a demonstration that runs until the last test ends."""
-    city = GeneratedCity(np.random.default_rng(3))
-    stop = asyncio.Event()
-    async with serving(city) as demo:
-        plan = DemoSettings(seconds=3600.0, couriers=COURIERS, jobs_per_minute=JOBS_PER_MINUTE, seed=3)
-        demonstration = Demonstration(demo.process.target, demo.process.wallet, city, plan, lambda *_: None)
-        playing = asyncio.create_task(demonstration.run(stop))
-        yield demo
-        stop.set()
-        await playing
 
 
 @pytest.fixture(scope="package")
@@ -160,7 +143,7 @@ async def _visit(page: Page, url: str) -> AsyncIterator[Seen]:
 
 @pytest.fixture
 async def seen(page: Page, demo: DemoServer) -> AsyncIterator[Seen]:
-    """Return the page for the demonstration: nobody is signed in, and nothing is loaded."""
+    """Return the page for the fixture ``demo``: nobody is signed in, and nothing is loaded."""
     async with _visit(page, demo.url) as seen:
         yield seen
 

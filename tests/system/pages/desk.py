@@ -20,6 +20,7 @@ from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess,
 from services.local.ports import free_port
 from tests.support.browser import check_accessible
 from tests.support.stream import CourierClient, place_request
+from tests.support.times import AT_START
 
 SPEED = 30
 OPERATOR = "ann"
@@ -105,6 +106,7 @@ async def running_desk(*flags: str, policy: str = POLICY) -> AsyncIterator[Desk]
 
     process = ServerProcess(
         *UNLIMITED,
+        AT_START,
         "--policy",
         str(folder / "desk.toml"),
         "--zones",

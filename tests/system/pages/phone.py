@@ -5,9 +5,12 @@ from __future__ import annotations
 import io
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from datetime import UTC, datetime
 
 from PIL import Image
 from playwright.async_api import Browser, Locator, Page, expect
+
+from tests.support.times import START
 
 Position = tuple[float, float]
 ANDROID = "Mozilla/5.0 (Linux; Android 15) AppleWebKit/537.36 Chrome/140.0.0.0 Mobile Safari/537.36"
@@ -30,6 +33,10 @@ class Phone:
         self.question = page.locator("#question")
         self.alerts = page.locator("#alerts")
         self.unsent = page.locator("#unsent")
+
+    async def now(self) -> datetime:
+        """Return the time of the phone's clock."""
+        return datetime.fromtimestamp(await self.page.evaluate("Date.now()") / 1000, UTC)
 
     def button(self, name: str) -> Locator:
         """Return a button at the bottom of the screen."""
@@ -119,6 +126,8 @@ async def phone_with(browser: Browser, invitation: str, position: Position) -> A
         permissions=["geolocation"],
         geolocation={"latitude": position[0], "longitude": position[1]},
     ) as context:
+        # The server ignores a device clock that is more than a day off the market's.
+        await context.clock.set_system_time(START)
         page = await context.new_page()
         faults = []
         page.on("pageerror", lambda fault: faults.append(fault.stack or str(fault)))

@@ -10,7 +10,7 @@ import re
 import shutil
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, timedelta
 from typing import Any
 from urllib.parse import urljoin
 
@@ -26,6 +26,7 @@ from gig.v1.rating_service_pb2 import ListRatingsRequest
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
 from services.local.ports import free_port
 from tests.support.browser import check_accessible
+from tests.support.times import AT_START, START
 from tests.system.pages.phone import Phone, phone_with
 
 # Offers wait for the tests. Couriers confirm a reserved job a day ahead.
@@ -85,7 +86,7 @@ async def phones_server() -> AsyncIterator[ServerProcess]:
     folder = make_data_directory()
     (folder / "policy.toml").write_text(POLICY, "utf-8")
     flags = ("--policy", str(folder / "policy.toml"), "--http-address", f"127.0.0.1:{free_port()}")
-    process = ServerProcess(*UNLIMITED, *flags, data_dir=folder, output=folder / "server.log")
+    process = ServerProcess(*UNLIMITED, AT_START, *flags, data_dir=folder, output=folder / "server.log")
     await process.start()
     yield process
     await process.stop()
@@ -318,7 +319,8 @@ async def test_work_without_a_network_survives_a_reload_and_keeps_its_times(shif
     await expect(phone.unsent).to_contain_text("No connection. 5 reports wait")
     assert (await shift.operator.job(job)).state == job_pb.JOB_STATE_ASSIGNED
 
-    connected = datetime.now(UTC)
+    connected = (await shift.operator.market()).time.ToDatetime(UTC)
+    connected_on_phone = await phone.now()
     requests: list[Request] = []
     phone.page.on("requestfinished", lambda request: requests.append(request))
     await phone.regain_network()
@@ -329,7 +331,7 @@ async def test_work_without_a_network_survives_a_reload_and_keeps_its_times(shif
     reports = [json.loads(one.post_data or "") for one in requests if one.url.endswith(("Progress", "AddProof"))]
     assert {one.get("progress", one)["stop"] for one in reports} == {stop.stop_id for stop in job.stops}
     batches = [json.loads(one.post_data or "")["locations"] for one in requests if one.url.endswith("Locations")]
-    earlier = [batch for batch in batches if batch.get("startTime", "now") < connected.isoformat()]
+    earlier = [batch for batch in batches if batch.get("startTime", "now") < connected_on_phone.isoformat()]
     assert {shift.latitude, shift.latitude + TRIP_DEGREES} == {at for batch in earlier for at in batch["latitudes"]}
     assert Image.open(io.BytesIO((await shift.shop.proof(job)).content)).size == (1600, 1200)
     await expect(phone.page.locator("#alerts .notice")).to_have_count(0)
@@ -512,10 +514,10 @@ async def test_a_courier_answers_a_change_and_a_reservation(shift: Shift) -> Non
     await phone.do_next_stop()
     assert (await shift.result(job)).stops[1].HasField("end_time")
 
-    later = await shift.order(pickup_after=datetime.now(UTC) + timedelta(hours=40))
+    later = await shift.order(pickup_after=START + timedelta(hours=40))
     await phone.tap(phone.question.get_by_role("button", name="Accept"))
     assert (await shift.result(later)).reservation.state == job_pb.RESERVATION_STATE_AGREED
-    soon = await shift.assigned(pickup_after=datetime.now(UTC) + timedelta(hours=20))
+    soon = await shift.assigned(pickup_after=START + timedelta(hours=20))
     await phone.tap(phone.question.get_by_role("button", name="Confirm"))
     assert (await shift.result(soon)).reservation.state == job_pb.RESERVATION_STATE_CONFIRMED
 
@@ -566,7 +568,7 @@ async def test_pickups_at_one_place_are_one_visit_also_without_a_network(shift: 
 
 
 async def test_a_later_stop_shows_its_promise_and_no_time_of_the_plan(shift: Shift) -> None:
-    await shift.accepted(dropoff_before=datetime.now(UTC) + timedelta(hours=2))
+    await shift.accepted(dropoff_before=START + timedelta(hours=2))
     later = shift.phone.page.locator("#later")
     await expect(later).to_contain_text("Drop-off · by")
     assert len(re.findall(r"\d:\d\d", await later.inner_text())) == 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -19,13 +19,14 @@ from gig.v1.people_service_pb2 import SetProfileRequest
 from tests.support.browser import check_accessible
 from tests.support.kit import spec
 from tests.support.stream import CourierClient
+from tests.support.times import START
 from tests.support.translations import ENGLISH_WORDS
 from tests.system.pages.desk import Desk, act, find_action, job_row, running_desk
 from tests.system.pages.maps import shown
 
 HERE = (42.5, 1.5)
-# Where it is morning, so that the market's day lasts longer than the tests.
-TIME_ZONE = f"Etc/GMT{datetime.now(UTC).hour - 11:+d}"
+# At START it is 11:10 here, so the market's day lasts longer than the tests.
+TIME_ZONE = "Etc/GMT+4"
 NAMES = {"anna": "Anna Vidal", "jan": "Jan Roca", "marc": "Marc Serra", "pau": "Pau Riera"}
 TABS = ("Desk", "Month", "Reviews", "Zones", "Time travel", "Measures", "Policy")
 FITS = "document.documentElement.scrollWidth <= innerWidth"
@@ -40,7 +41,7 @@ async def desk() -> AsyncIterator[Desk]:
 
 async def order(desk: Desk, house: int, **more: object) -> job_pb.Job:
     """Place a delivery from the bakery to a house in Carrer Major. By default, it is due in the evening."""
-    more = {"dropoff_before": datetime.now(UTC) + timedelta(hours=8)} | more
+    more = {"dropoff_before": START + timedelta(hours=8)} | more
     wanted = spec(HERE, (HERE[0] + 0.01, HERE[1] + house / 500), kind="JOB_KIND_DELIVERY", **more)
     wanted.pickup.label = "Plaça Nova 1, Ordino"
     wanted.dropoff.label = f"Carrer Major {house}, Ordino"

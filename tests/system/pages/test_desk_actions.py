@@ -7,7 +7,7 @@ import itertools
 import json
 import re
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import grpc
 import pytest
@@ -18,6 +18,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from tests.support.browser import check_accessible
 from tests.support.kit import stop
 from tests.support.stream import CourierClient
+from tests.support.times import START
 from tests.system.pages.desk import IN_ZONE, ZONE, Desk, act, confirm, job_row, running_desk
 from tests.system.server.test_finding_commands import run_gig
 from tests.system.server.test_policy_commands import at
@@ -305,7 +306,7 @@ async def test_an_operator_pauses_new_jobs_in_a_zone_cancels_those_that_wait_and
 
 
 async def test_pages_read_and_show_times_in_the_zone_of_the_market(desk, screen) -> None:
-    day = f"{datetime.now(UTC) + timedelta(days=20):%Y-%m-%d}"
+    day = f"{START + timedelta(days=20):%Y-%m-%d}"
     panel = screen.locator("#subject")
     options = (*at(desk.process), "--operator", "olu")
     zone = {"zone": ZONE, "reason": "a flood"}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
-from datetime import UTC, datetime
+from datetime import datetime
 from decimal import Decimal
 
 import aiohttp
@@ -204,13 +204,13 @@ async def order_and_restart(folder: MarketFolder, shop: Page, key: str, receiver
     assert {one["data"]["job"]["reference"] for one in receiver.accepted} == {"B-0", "B-1"}
 
 
-async def send_positions(traccar: str, osmand: str, row: Locator) -> None:
+async def send_positions(traccar: str, osmand: str, row: Locator, now: datetime) -> None:
     latitude, longitude = ADDRESSES[SHOP]
     nearby = {"latitude": latitude + 0.0001, "longitude": longitude}
-    location = {"timestamp": datetime.now(UTC).isoformat(), "coords": nearby | {"speed": -1}}
+    location = {"timestamp": now.isoformat(), "coords": nearby | {"speed": -1}}
     await post(traccar, {"device_id": "4711", "location": location})
     assert await row.evaluate(LIVE_POSITION) == pytest.approx(nearby, abs=1e-6)
-    address = osmand.format(latitude, longitude, int(datetime.now(UTC).timestamp() * 1000))
+    address = osmand.format(latitude, longitude, int(now.timestamp() * 1000))
     assert (await row.page.request.get(address)).ok
 
 
@@ -254,7 +254,7 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket(browser
             row = desk.locator("#online > li", has_text="Anna")
             traccar, osmand = await start_shift_and_pocket_phone(anna, row, pushes)
             await order_and_restart(folder, shop, key, receiver)
-            await send_positions(traccar, osmand, row)
+            await send_positions(traccar, osmand, row, await anna.now())
 
             await desk.locator("[data-group=tours]").get_by_role("link", name=re.compile("2 jobs.*Anna")).click()
             await confirm(await act(desk, "Give the tour to a courier"))

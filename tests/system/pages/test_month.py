@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
-from datetime import datetime, timedelta
 from pathlib import Path
-from zoneinfo import ZoneInfo
 
 from playwright.async_api import Browser, expect
 
@@ -14,22 +12,15 @@ from gig.client import AsyncOperatorClient
 from gig.v1.operations_service_pb2 import ListOpenAccountsRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
 from tests.support.browser import check_accessible, open_signed_out
-from tests.system.pages.desk import POLICY, TIME_ZONE, act, confirm, running_desk
+from tests.system.pages.desk import POLICY, act, confirm, running_desk
 
 HERE = (20.0, 30.0)
-
-
-def choose_time_zone() -> str:
-    """Return a time zone in which the month does not end during a test, although the market's clock runs fast."""
-    now = datetime.now(ZoneInfo(TIME_ZONE))
-    # Kiritimati is 23.5 hours ahead, so its next month has begun.
-    return TIME_ZONE if (now + timedelta(hours=12)).month == now.month else "Pacific/Kiritimati"
 
 
 async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Browser, tmp_path: Path) -> None:
     (tmp_path / "accounts.toml").write_text(f"{POLICY}[payments]\non_account = true\n", "utf-8")
     async with (
-        running_desk("--policy", str(tmp_path / "accounts.toml"), "--time-zone", choose_time_zone()) as desk,
+        running_desk("--policy", str(tmp_path / "accounts.toml")) as desk,
         AsyncOperatorClient(desk.process.target, "olu", desk.process.wallet.token("operator", "olu")) as olu,
         await browser.new_context() as context,
     ):
@@ -91,7 +82,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
 async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser: Browser, tmp_path: Path) -> None:
     (tmp_path / "accounts.toml").write_text(f"{POLICY}[payments]\non_account = true\n", "utf-8")
     async with (
-        running_desk("--policy", str(tmp_path / "accounts.toml"), "--time-zone", choose_time_zone()) as desk,
+        running_desk("--policy", str(tmp_path / "accounts.toml")) as desk,
         await browser.new_context() as context,
     ):
         page = await context.new_page()

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import io
 import re
-import time
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from dataclasses import dataclass
@@ -31,6 +30,7 @@ from services.spreadsheets.orders import read_orders
 from tests.support.addresses import ALDOSA, BIXES, beside, write_villages
 from tests.support.browser import check_accessible
 from tests.support.receiving import accept, receiving
+from tests.support.times import AT_START, START
 
 
 @dataclass
@@ -60,7 +60,7 @@ async def served(tmp_path_factory) -> AsyncIterator[tuple[ServerProcess, AsyncOp
     folder = tmp_path_factory.mktemp("villages")
     await asyncio.to_thread(prepare, write_villages(folder / "map.osm"), folder / "map", [Profile.CAR])
     async with (
-        running_server("--roads", str(folder / "map"), "--allow-private-endpoints") as server,
+        running_server(AT_START, "--roads", str(folder / "map"), "--allow-private-endpoints") as server,
         AsyncOperatorClient(server.target, "olu", server.wallet.token("operator", "olu")) as client,
     ):
         while True:
@@ -325,7 +325,7 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
 ) -> None:
     page = visit.page
     shop = f"florist-of-{role}"
-    start_s = int(time.time()) + 86_400
+    start_s = int(START.timestamp()) + 86_400
     spec = job_pb.JobSpec(
         kind=types_pb.JOB_KIND_DELIVERY,
         pickup=to_place(beside(ALDOSA, 0.2, 1)),

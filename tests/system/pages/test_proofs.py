@@ -8,7 +8,7 @@ import shutil
 from base64 import b64encode
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -26,6 +26,7 @@ from services.local.ports import free_port
 from services.local.postgres import EmbeddedPostgres
 from tests.support.browser import PATIENCE, check_accessible
 from tests.support.hosting import running_postgres
+from tests.support.times import AT_START, START
 from tests.system.pages.phone import Phone, phone_with
 from tests.system.pages.test_courier_page import POLICY, TRIP_DEGREES, dollars
 
@@ -104,6 +105,7 @@ async def platform() -> AsyncIterator[Platform]:
         try:
             await databases.replicate()
             server = ServerProcess(
+                AT_START,
                 *UNLIMITED,
                 "--policy",
                 str(folder / "policy.toml"),
@@ -225,7 +227,7 @@ async def test_a_page_warns_of_changed_tables_and_of_a_day_without_proofs(platfo
             (2, lambda route: route.abort()),
         ):
             await page.route("**/LogService/*", refuse)
-            await page.clock.set_system_time(datetime.now(UTC) + timedelta(days))
+            await page.clock.set_system_time(START + timedelta(days))
             await page.reload()
             await expect(page.locator("#receipt")).to_contain_text("no valid receipt")
             await expect(warnings.locator("h2")).to_have_text(["The records cannot be checked"] if days else [])

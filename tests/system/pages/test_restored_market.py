@@ -14,6 +14,7 @@ from gig.client import AsyncRiderClient, delivery, place
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
 from services.local.ports import free_port
 from tests.support.browser import check_accessible
+from tests.support.times import AT_START
 from tests.system.pages.conftest import DemoServer
 from tests.system.pages.phone import phone_with
 from tests.system.pages.test_courier_page import POLICY, TRIP_DEGREES
@@ -28,7 +29,7 @@ async def site(tmp_path: Path) -> AsyncIterator[DemoServer]:
     address = f"127.0.0.1:{free_port()}"
     (tmp_path / "policy.toml").write_text(POLICY, "utf-8")
     flags = *UNLIMITED, "--policy", str(tmp_path / "policy.toml"), "--http-address", address
-    server = ServerProcess(*flags, data_dir=folder, output=tmp_path / "server.log")
+    server = ServerProcess(AT_START, *flags, data_dir=folder, output=tmp_path / "server.log")
     await server.start()
     yield DemoServer(server, f"http://{address}")
     await server.stop()

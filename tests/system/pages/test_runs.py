@@ -17,6 +17,7 @@ from gig.v1.job_service_pb2_grpc import JobServiceStub
 from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.series_pb2 import CreateSeriesRequest, ListSeriesRequest
 from tests.support.browser import check_accessible
+from tests.support.times import START
 from tests.system.pages.desk import TIME_ZONE, Desk, act, confirm, running_desk
 from tests.system.pages.phone import phone_with
 
@@ -37,7 +38,9 @@ async def desk() -> AsyncIterator[Desk]:
 
 def in_days(days: int) -> datetime:
     """Return 09:00 of a later day in the market."""
-    return (datetime.now(ZoneInfo(TIME_ZONE)) + timedelta(days=days)).replace(hour=9, minute=0, second=0, microsecond=0)
+    return (START.astimezone(ZoneInfo(TIME_ZONE)) + timedelta(days=days)).replace(
+        hour=9, minute=0, second=0, microsecond=0
+    )
 
 
 @pytest.mark.usefixtures("large_libraries")

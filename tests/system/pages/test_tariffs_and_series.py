@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
 from playwright.async_api import Browser, Page, expect
@@ -16,6 +16,7 @@ from gig.v1.policy_pb2 import Tariff
 from gig.v1.series_pb2 import ListSeriesRequest
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, running_server
 from tests.support.browser import check_accessible, open_signed_out
+from tests.support.times import AT_START, START
 from tests.support.zones import collection, square
 from tests.system.pages.conftest import VIEWPORT
 
@@ -30,7 +31,7 @@ async def calm(tmp_path_factory) -> AsyncIterator[ServerProcess]:
     zones = folder / "zones.geojson"
     policy.write_text(POLICY, "utf-8")
     zones.write_text(collection(square(0, 0, 2, name="city"), square(1, 1, 1, name="hills")), "utf-8")
-    async with running_server(*UNLIMITED, "--policy", str(policy), "--zones", str(zones)) as server:
+    async with running_server(*UNLIMITED, AT_START, "--policy", str(policy), "--zones", str(zones)) as server:
         yield server
 
 
@@ -120,7 +121,7 @@ async def test_the_desk_keeps_each_tariff_of_a_kind_with_its_hours_and_flat_pric
 @pytest.mark.parametrize("role", ["client", "operator"])
 async def test_a_repeated_order_is_skipped_changed_and_ended(window: Page, calm: ServerProcess, role: str) -> None:
     name = f"shop-{role}"
-    first = datetime.now(UTC) + timedelta(hours=12)
+    first = START + timedelta(hours=12)
     async with AsyncRiderClient(calm.target, name, calm.wallet.token("client", name)) as shop:
         await shop.cancel(await shop.place(ORDER))
         await sign_in(window, calm, "client", name)

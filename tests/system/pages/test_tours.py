@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
 from playwright.async_api import Browser, Page, expect
@@ -17,6 +17,7 @@ from gig.v1.access_service_pb2 import InvitePersonRequest
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from services.edge.limits.limits import Quotas
 from tests.support.browser import check_accessible
+from tests.support.times import START
 from tests.system.pages.desk import Desk, act, confirm, running_desk
 from tests.system.pages.phone import phone_with
 
@@ -42,7 +43,7 @@ async def desk() -> AsyncIterator[Desk]:
 
 async def place_parcels(desk: Desk) -> list[job_pb.Job]:
     """Place orders around the shop. They are ready so late that the market does not offer them yet."""
-    ready = datetime.now(UTC) + timedelta(minutes=30)
+    ready = START + timedelta(minutes=30)
     jobs = []
     for number in range(PARCELS):
         door = place(SHOP[0] + 0.005 * math.sin(number), SHOP[1] + 0.008 * math.cos(number), f"{number + 1} Ring Road")

@@ -20,6 +20,7 @@ from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from load_tests.load_generator.processes.server import UNLIMITED, ServerProcess, make_data_directory
 from tests.support.signing import plant, signed_channel
 from tests.support.stream import CourierClient
+from tests.support.times import AT_START
 
 SPEED = 30
 # A site whose browser apps may call the server.
@@ -47,6 +48,7 @@ async def server() -> AsyncIterator[ServerProcess]:
     plant(folder)
     running = ServerProcess(
         *UNLIMITED,
+        AT_START,
         "--clock-speed",
         str(SPEED),
         "--policy",

@@ -7,7 +7,7 @@ import json
 import urllib.request
 from collections import defaultdict
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import Any
 
 import grpc
@@ -41,6 +41,7 @@ from tests.support.kit import PNG, spec
 from tests.support.signing import caller
 from tests.support.steps import export
 from tests.support.stream import CourierClient, place_request
+from tests.support.times import START
 from tests.system.server.test_policy_commands import at
 
 
@@ -270,7 +271,7 @@ async def edit_request(path: str, reader: str, job_id: str, jobs: Any) -> Messag
 
 async def series_request(path: str, reader: str, jobs: Any) -> Message:
     """Return a request about a new series, whose first job is days ahead."""
-    first = datetime.now(UTC) + timedelta(days=5)
+    first = START + timedelta(days=5)
     about = {"client_id": "audited-shop"}
     order = {"spec": spec((-61, 0), (-61.01, 0), pickup_after=first), "recurrence": {"rule": "FREQ=DAILY"}}
     creation = CreateSeriesRequest(request_id=f"series-{reader}", **about, **order)

@@ -6,6 +6,7 @@ import asyncio
 import collections
 import threading
 from collections.abc import Iterator
+from datetime import timedelta
 
 import grpc
 import pytest
@@ -21,6 +22,7 @@ from tests.support.processes import metric_of
 from tests.support.signing import caller
 from tests.support.steps import rate_back
 from tests.support.stream import go_online, place_request
+from tests.support.times import START
 from tests.system.in_process import NO_LIMITS, serving
 
 
@@ -275,8 +277,7 @@ async def test_every_message_of_a_stream_is_checked_and_the_stream_goes_on(conne
         assert refused.code == grpc.StatusCode.INVALID_ARGUMENT.value[0]
         assert "go_online.shift_end" in refused.message
     far = go_online(island)
-    far.shift_end.GetCurrentTime()
-    far.shift_end.seconds += 400 * 86_400
+    far.shift_end.FromDatetime(START + timedelta(days=400))
     assert "online.shift_end: must be at most" in (await bo.refused(go_online=far)).message
     for reason in ("\x1b[2J", "a\u202eb", "\x00", "x" * 201):
         assert "go_offline.reason" in (await bo.refused(go_offline=courier_pb.GoOffline(reason=reason))).message

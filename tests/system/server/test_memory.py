@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import gc
-import time
 from collections import Counter, deque
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
@@ -27,8 +26,9 @@ from load_tests.load_generator.people.clock import adapt_policy_to_speed
 from load_tests.load_generator.people.people import RETRY_LIMIT_S, UNAVAILABLE_CODES, People, build_retries
 from load_tests.load_generator.people.tokens import Wallet
 from services.local.postgres import EmbeddedPostgres
-from services.runtime.clock import MarketClock
+from services.runtime.clock import MarketClock, SimulatedClock
 from tests.support.processes import exported_by
+from tests.support.times import START_US
 from tests.system.in_process import NO_LIMITS, serving
 
 T = TypeVar("T")
@@ -56,6 +56,7 @@ class SkippingClock:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self._skipped_s = 0
+        self._devices = SimulatedClock(START_US)
         now = MarketClock.now
         monkeypatch.setattr(MarketClock, "now", lambda clock: now(clock) + self._skipped_s * SECOND)
 
@@ -64,7 +65,7 @@ class SkippingClock:
         self._skipped_s += seconds
 
     def unix_s(self) -> float:
-        return time.time() + self._skipped_s
+        return self._devices.now() / SECOND
 
 
 def census() -> Counter[str]:
@@ -84,12 +85,12 @@ def census() -> Counter[str]:
 async def test_a_server_keeps_nothing_more_from_day_to_day_except_in_caches_with_a_limit(
     postgres: EmbeddedPostgres, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    clock = SkippingClock(monkeypatch)
     days = []
     async with (
         serving(postgres, policy=adapt_policy_to_speed("plain", PATIENCE, tmp_path), **NO_LIMITS) as server,
         grpc.aio.insecure_channel(server.target) as channel,
     ):
+        clock = SkippingClock(monkeypatch)
         city = City(server.wallet, channel, clock)
         for _ in range(DAYS):
             await city.work_a_day()

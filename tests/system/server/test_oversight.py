@@ -6,7 +6,7 @@ import asyncio
 import json
 import urllib.request
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import grpc
 import pytest
@@ -27,6 +27,7 @@ from load_tests.load_generator.processes.server import ServerProcess
 from services.cli.main import app
 from tests.support.signing import signed_channel
 from tests.support.stream import CourierClient, place_request
+from tests.support.times import START
 from tests.support.zones import CITY, collection, grid, square
 from tests.system.in_process import NO_LIMITS, serving
 
@@ -202,7 +203,7 @@ async def test_a_paused_zone_is_announced_before_an_order(own: ServerProcess) ->
 
         at = ("--target", own.target, "--data-dir", str(own.data_dir), "--operator", "op")
         zone = {"zone": "city", "reason": "flooded"}
-        pause = json.dumps(zone | {"until_time": (datetime.now(UTC) + timedelta(days=20)).isoformat()})
+        pause = json.dumps(zone | {"until_time": (START + timedelta(days=20)).isoformat()})
         paused = await asyncio.to_thread(
             CliRunner().invoke, app(), ["call", "OperationsService/PauseIntake", pause, *at]
         )

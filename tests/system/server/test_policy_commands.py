@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from importlib import resources
 
 import pytest
@@ -15,6 +15,7 @@ from gig.client import AsyncOperatorClient, Server
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from load_tests.load_generator.processes.server import ServerProcess
 from services.cli.main import app
+from tests.support.times import START
 from tests.system.in_process import serving
 
 
@@ -94,7 +95,7 @@ async def test_a_policy_takes_effect_after_the_promised_notice_or_after_a_longer
             published = await run("publish", name, "--operator", "olu", *at(server), "--notice", asked, "--json")
             assert published.exit_code == 0, published.stderr
             moment = datetime.fromisoformat(json.loads(published.stdout)["effective_time"])
-            assert moment - datetime.now(UTC) == pytest.approx(timedelta(days=days), abs=timedelta(minutes=5))
+            assert moment - START == pytest.approx(timedelta(days=days), abs=timedelta(minutes=5))
 
 
 async def test_a_market_keeps_its_time_zone_until_a_publication_names_another(postgres) -> None:

@@ -15,7 +15,7 @@ from dispatcher.core.money import DIGITS, get_currency_digits
 from dispatcher.measures.units import Unit, format_value
 from tests.support.amounts import number
 from tests.system.pages.conftest import DemoServer, Seen
-from tests.system.pages.test_worker_page import ME
+from tests.system.pages.demo.test_worker_page import ME
 
 pytestmark = [pytest.mark.xdist_group("pages"), pytest.mark.usefixtures("browser")]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import AsyncIterator
-from datetime import date, datetime, timedelta
+from datetime import date, timedelta
 
 import aiohttp
 import pytest
@@ -20,6 +20,7 @@ from services.calls.access import PAGES
 from services.calls.caller import bearer
 from services.reports import files
 from tests.support.browser import check_accessible, open_signed_out
+from tests.support.times import START
 from tests.support.translations import ENGLISH_WORDS
 from tests.system.pages.charts import find_panel, read_all_measures
 from tests.system.pages.conftest import DemoServer, Seen
@@ -53,7 +54,7 @@ async def test_a_courier_reads_the_rules_and_above_all_else_what_will_change(
     await expect(screen.locator("#notice li")).to_have_text(list(present.short_notice))
     await expect(screen.locator("#change")).to_be_hidden()
 
-    effective = datetime.now(await desk.olu.time_zone()).replace(hour=20, minute=30) + timedelta(days=30)
+    effective = START.astimezone(await desk.olu.time_zone()).replace(hour=20, minute=30) + timedelta(days=30)
     await desk.olu.set_policy(policy.apply_changes(present.policy, '[offers]\ntime_to_answer = "45s"'), effective)
     assert (await desk.olu.policy()).announced.operator_id == "olu"
     async with AsyncOperatorClient(
