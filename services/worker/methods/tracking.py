@@ -17,6 +17,7 @@ from dispatcher.languages import ENGLISH, Language
 from dispatcher.languages.reasons import write_sentences
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import compute_fare_paid
 from dispatcher.market.job_model.stops import (
     FIRST,
     LAST,
@@ -171,7 +172,8 @@ def _is_accepted(market: Market, command: commands.Command, now_us: int) -> bool
 
 def _does_rider_pay(job: job_pb.Job, client_name: str) -> bool:
     """Return whether the holder of a ride's link pays for it. A clinic's or a hotel's price is not their business."""
-    return job.pays_cash or job.stops[FIRST].details.contact_name in ("", client_name)
+    has_paid_fare = 0 < compute_fare_paid(job) == job.fare.total.minor_units
+    return has_paid_fare or job.stops[FIRST].details.contact_name in ("", client_name)
 
 
 def _add_bill(tracking: tracking_pb.Tracking, job: job_pb.Job) -> None:

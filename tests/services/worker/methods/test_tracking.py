@@ -304,3 +304,13 @@ async def test_only_a_rider_who_pays_sees_the_bill_and_never_the_pay(taxi, passe
     assert shown.money == (bill if is_shown else job_pb.JobMoney())
     assert sum(line.minor_units for line in shown.fare.lines if line.rule) == fare * is_shown
     assert [expense.minor_units for expense in shown.expenses] == [250] * is_shown
+
+
+async def test_a_patient_who_hands_over_a_little_cash_does_not_see_the_clinics_bill(taxi) -> None:
+    await taxi.place(kind=RIDE, content={"pickup": {"contact_name": "A patient"}})
+    await taxi.pick_up()
+    await taxi.step(courier_pb.PROGRESS_STEP_COMPLETED, cash_minor_units=200)
+
+    shown = await taxi.track()
+    assert not shown.HasField("money")
+    assert not shown.HasField("fare")
