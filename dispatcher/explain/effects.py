@@ -8,7 +8,7 @@ from typing import Any
 from dispatcher.core.events import BODIES
 from dispatcher.core.exhaustive import require_known_keys
 from dispatcher.explain.narrator import Describe, Narrator, capitalise, describe_as
-from dispatcher.explain.sentences import name_stop
+from dispatcher.explain.sentences import join_sentences, name_stop
 from dispatcher.explain.timeline.jobs import (
     describe_cash_taken,
     describe_correction,
@@ -118,6 +118,11 @@ def _describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> st
     return narrator.gettext(message, job=job.job_id, distance=distance, fare=job.fare.total, pay=job.pay.total)
 
 
+def _describe_late_work(body: events_pb.LostJobCompleted, narrator: Narrator) -> str:
+    totals = describe_correction(body, narrator) if body.job.HasField("end_time") else ""
+    return join_sentences(describe_late_completion(body, narrator), totals)
+
+
 _EFFECTS: Mapping[str, Describe] = require_known_keys(
     {
         "operator_acted": _describe_intervention,
@@ -126,7 +131,7 @@ _EFFECTS: Mapping[str, Describe] = require_known_keys(
         "stop_reported": _describe_stop_report,
         "job_completed": describe_as(N_("Job {job} is completed.")),
         "cash_reported": lambda body, narrator: describe_cash_taken(body.report, narrator),
-        "lost_job_completed": describe_late_completion,
+        "lost_job_completed": _describe_late_work,
         "job_corrected": describe_correction,
         "job_queued": describe_as(N_("Job {job} waits for a courier again, at its price.")),
         "job_handed_over": describe_as(N_("{courier} hands job {job} over.")),

@@ -126,7 +126,7 @@ def redact_job_for_courier(job: job_pb.Job, courier_id: str, *, is_held: bool) -
             _round_to_block(stop.place)
 
     if job.courier_id not in ("", courier_id) and job.state != OFFERED:  # it has gone to another courier
-        _clear(job, "courier_id", "offer_id", "pay", "money", "paid_by_hour")
+        _clear(job, "courier_id", "offer_id", "pay", "money", "paid_by_hour", "superseded_hold_ids")
     elif job.paid_by_hour:
         hide_pay(job)
 
@@ -185,7 +185,7 @@ def redact_job_for_client(job: job_pb.Job) -> None:
     Couriers can be at home when they accept. Clients could find the home from the distances to a few pickups.
     The share of pay that is held shows how near the courier came to a stop.
     """
-    _clear(job, "pickup_distance_metres", "entered_by", "paid_by_hour")
+    _clear(job, "pickup_distance_metres", "entered_by", "paid_by_hour", "superseded_hold_ids")
     if job.money.held_minor_units or job.money.refused_minor_units:
         for field in (
             "pay_minor_units",

@@ -90,6 +90,9 @@ INTERVENTIONS = require_exhaustive(
         transparency_pb.INTERVENTION_KIND_CORRECT_CASH: N_(
             "An operator corrected the cash of job {jobs} from {earlier_cash} to {cash}."
         ),
+        transparency_pb.INTERVENTION_KIND_CORRECT_FARE: N_(
+            "An operator corrected the fare of job {jobs} from {earlier_fare} to {fare}."
+        ),
         transparency_pb.INTERVENTION_KIND_ADD_CHARGE: N_("An operator added a charge to job {jobs}."),
         transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_(
             "An operator found that job {jobs} was not delivered, and reversed its money. A new job delivers the goods."
@@ -404,6 +407,8 @@ def _describe_action(body: events_pb.OperatorActed, language: Language) -> str:
         "amount": abs(transfer.minor_units),
         "cash": intervention.cash_minor_units,
         "earlier_cash": intervention.earlier_cash_minor_units,
+        "fare": intervention.fare_minor_units,
+        "earlier_fare": intervention.earlier_fare_minor_units,
     }
 
     message = _FOLLOW_UP_STEPS.get((intervention.step, intervention.has_new_place), INTERVENTIONS[intervention.kind])

@@ -43,6 +43,10 @@ SENTENCES = require_exhaustive(
         types_pb.REASON_CODE_CARRIED_OVER: N_("from the earlier price"),
         types_pb.REASON_CODE_CALLED_OFF: N_("the delivery was called off after the pickup"),
         types_pb.REASON_CODE_METER: N_("the taximeter showed {amount}, and the estimate was {estimate}"),
+        types_pb.REASON_CODE_CORRECTED_FARE: N_(
+            "an operator set the fare to {amount}, and the estimate was {estimate}"
+        ),
+        types_pb.REASON_CODE_PAID_IN_CAR: N_("paid in the car for a ride that was broken off"),
         types_pb.REASON_CODE_ADDITIVE_SURGE: N_("{share} of {amount}"),
         types_pb.REASON_CODE_MULTIPLICATIVE_SURGE: N_("{share} of the {amount} fare"),
         types_pb.REASON_CODE_SHARE_OF_SURGE: N_("{share} of the {amount} that surge adds to the fare"),

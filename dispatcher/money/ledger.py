@@ -27,6 +27,8 @@ CANCELLATION = types_pb.PRICE_LINE_KIND_CANCELLATION
 WAGES = types_pb.PRICE_LINE_KIND_WAGES
 ADJUSTMENT = types_pb.PRICE_LINE_KIND_ADJUSTMENT
 REFUND = types_pb.PRICE_LINE_KIND_REFUND
+CORRECTION = build_reason(types_pb.REASON_CODE_CORRECTION)
+PAID_IN_CAR = build_reason(types_pb.REASON_CODE_PAID_IN_CAR)
 
 CLIENT = types_pb.ACCOUNT_CLIENT
 COURIER = types_pb.ACCOUNT_COURIER
@@ -72,6 +74,7 @@ def fill_completion(
         legs.append(_build_leg(PLATFORM, "", -top_up.minor_units, top_up.kind))
 
     postings.currency_code = job.fare.total.currency_code
+    postings.tax_basis_points = tax_basis_points
     postings.legs.extend([leg for leg in legs if leg.minor_units])
 
 
@@ -257,17 +260,12 @@ def build_tip_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
     return _build_postings(job.fare.total.currency_code, legs)
 
 
-def build_expense_postings(job: job_pb.Job, amount: int, kind: job_pb.ExpenseKind.ValueType) -> types_pb.Postings:
+def build_expense_postings(job: job_pb.Job, courier_id: str, expense: job_pb.Expense) -> types_pb.Postings:
     """Return the postings of an expense: the client refunds all of it to the courier."""
+    why = build_reason(types_pb.REASON_CODE_EXPENSE_REFUNDED, _describe_expense_kind(expense.kind))
     legs = [
-        _build_leg(CLIENT, job.client_id, -amount, EXPENSE),
-        _build_leg(
-            COURIER,
-            job.courier_id,
-            amount,
-            EXPENSE,
-            build_reason(types_pb.REASON_CODE_EXPENSE_REFUNDED, _describe_expense_kind(kind)),
-        ),
+        _build_leg(CLIENT, job.client_id, -expense.minor_units, EXPENSE),
+        _build_leg(COURIER, courier_id, expense.minor_units, EXPENSE, why),
     ]
     return _build_postings(job.fare.total.currency_code, legs)
 
@@ -337,43 +335,57 @@ def build_charge_postings(job: job_pb.Job, charge: int, pay: int, tax_basis_poin
     return _build_postings(job.fare.total.currency_code, legs)
 
 
-def build_reversal_postings(job: job_pb.Job, booked: Sequence[types_pb.Postings]) -> types_pb.Postings:
-    """Return the opposite of a job's postings, line by line.
-
-    Adjustments stay, and so does the pay of a courier who has handed the job over. The platform bears both.
-    """
-    why = build_reason(types_pb.REASON_CODE_CORRECTION)
+def build_cash_fare_postings(job: job_pb.Job, old_fare: int, fare: int, tax_basis_points: int) -> types_pb.Postings:
+    """Return the postings that change the fare of a failed ride to what was paid in the car. The pay stays."""
+    difference = fare - old_fare
+    tax = compute_included_tax(fare, tax_basis_points) - compute_included_tax(old_fare, tax_basis_points)
     legs = [
-        leg
-        for leg in _negate(leg for postings in booked for leg in postings.legs)
-        if leg.account != PLATFORM
-        and leg.line != ADJUSTMENT
-        and (leg.account != COURIER or leg.holder_id == job.courier_id)
+        _build_leg(CLIENT, job.client_id, -difference, BASE, PAID_IN_CAR),
+        _build_leg(TAX, "", tax, types_pb.PRICE_LINE_KIND_TAX),
+        _build_leg(PLATFORM, "", difference - tax, BASE),
     ]
+    return _build_postings(job.fare.total.currency_code, legs)
+
+
+def build_difference_postings(
+    job: job_pb.Job,
+    billed: Iterable[types_pb.Posting],
+    posted: Iterable[types_pb.Posting],
+    platform_line: types_pb.PriceLineKind.ValueType = BASE,
+) -> types_pb.Postings:
+    """Return the postings that turn the ``posted`` legs into the ``billed`` ones. The platform takes the remainder."""
+    legs = [leg for leg in subtract(billed, posted) if leg.account != PLATFORM]
     for leg in legs:
-        set_why(leg, why)
+        if leg.holder_id and not get_why(leg):
+            set_why(leg, CORRECTION)
 
-    # Refunds are in no other total of a job, so they balance by themselves.
-    refund = sum(leg.minor_units for leg in legs if leg.line == REFUND)
-    legs.append(_build_leg(PLATFORM, "", -refund, REFUND))
-    legs.append(_build_leg(PLATFORM, "", -sum(leg.minor_units for leg in legs), BASE))
-
-    reversal = _build_postings(job.fare.total.currency_code, legs)
-    reversal.transfers.extend(_negate(transfer for postings in booked for transfer in postings.transfers))
-    return reversal
+    legs.append(_build_leg(PLATFORM, "", -sum(leg.minor_units for leg in legs), platform_line))
+    return _build_postings(job.fare.total.currency_code, legs)
 
 
-def _negate(postings: Iterable[types_pb.Posting]) -> list[types_pb.Posting]:
-    """Return one posting for each account and kind of line, with the opposite of their sum, unless that is 0."""
+def subtract(billed: Iterable[types_pb.Posting], posted: Iterable[types_pb.Posting]) -> list[types_pb.Posting]:
+    """Return the differences that are not 0, by account, holder and kind of line.
+
+    A billed leg for which nothing is posted stays as it is, with its arithmetic.
+    """
     sums: Counter[tuple[types_pb.Account.ValueType, str, types_pb.PriceLineKind.ValueType, bool]] = Counter()
-    for posting in postings:
-        sums[posting.account, posting.holder_id, posting.line, posting.held] += posting.minor_units
+    for leg in posted:
+        sums[leg.account, leg.holder_id, leg.line, leg.held] -= leg.minor_units
 
-    return [
-        types_pb.Posting(account=account, holder_id=holder_id, line=line, held=held, minor_units=-amount)
-        for (account, holder_id, line, held), amount in sums.items()
-        if amount
-    ]
+    legs = []
+    for leg in billed:
+        key = leg.account, leg.holder_id, leg.line, leg.held
+        if key in sums:
+            sums[key] += leg.minor_units
+        else:
+            legs.append(leg)
+
+    for (account, holder_id, line, held), amount in sums.items():
+        if amount:
+            legs.append(
+                types_pb.Posting(account=account, holder_id=holder_id, line=line, held=held, minor_units=amount)
+            )
+    return legs
 
 
 def build_review_pay_postings(reviewer_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
@@ -411,13 +423,6 @@ def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
     for leg in postings.legs[:]:
         if leg.held and leg.account == COURIER:
             totals.held_minor_units = saturate(totals.held_minor_units - leg.minor_units)
-
-
-def record_reversal(totals: job_pb.JobMoney, reversal: types_pb.Postings) -> None:
-    """Take reversed money out of the totals of a job."""
-    add_to_totals(totals, types_pb.Postings(legs=[leg for leg in reversal.legs if leg.line not in (TIP, REFUND)]))
-    totals.tips = totals.tip_minor_units = totals.refunded_minor_units = totals.surge_charged_minor_units = 0
-    totals.held_minor_units = totals.refused_minor_units = 0
 
 
 def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:

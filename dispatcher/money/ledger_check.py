@@ -11,6 +11,7 @@ from dispatcher.core.exhaustive import require_known_keys
 from dispatcher.core.messages import name_or_number
 from dispatcher.core.reasons import get_why
 from dispatcher.money.accounts import SETTLEMENT, OpenAccounts, compute_balance_changes, get_account_balances, post
+from dispatcher.money.correction_check import CorrectionCheck
 from dispatcher.money.ledger import ADJUSTMENT, CANCELLATION, REFUND, WORKERS, compute_imbalance
 from dispatcher.money.wages import compute_gross
 from gig.v1 import events_pb2 as events_pb
@@ -41,6 +42,7 @@ class LedgerCheck:
     - A reversal is the opposite of an entry that is not reversed yet.
     - Held money counts as paid, and a review releases no more than was held.
     - A courier who is paid by the hour gets nothing for a job. The postings of a shift add up to its time x its wage.
+    - The postings of a corrected job add up to its record (``CorrectionCheck``).
 
     Attributes:
         accounts: The total of each account.
@@ -75,6 +77,7 @@ class LedgerCheck:
     _kept: dict[tuple[str, str], list[bool]] = field(default_factory=dict)
     # The posted wages by shift.
     _wages: Counter[int] = field(default_factory=Counter)
+    _corrections: CorrectionCheck = field(default_factory=CorrectionCheck)
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
         """Yield a sentence for each amount of the event that is wrong."""
@@ -92,6 +95,7 @@ class LedgerCheck:
         violations += _check_passed_on(body)
         violations += self._check_refund(body)
         violations += self._check_held(body)
+        violations += self._corrections.check(body)
 
         shift = get_event_shift(event)
         if shift.shift_id:

@@ -412,6 +412,31 @@ def compute_pay_share(job: job_pb.Job, fare_part: int) -> int:
     return -share if fare_part < 0 else share
 
 
+def set_final_fare(
+    job: job_pb.Job, fare: int, code: types_pb.ReasonCode.ValueType = types_pb.REASON_CODE_METER
+) -> None:
+    """Replace the estimate of a ride by its final fare, in place. It replaces any earlier final fare.
+
+    The driver's share of the difference is their share of the estimate, and at most all of it.
+
+    Args:
+        job: The ride, without a top-up in its pay.
+        fare: The final fare, in minor units.
+        code: Who has set it: the taximeter, or an operator.
+    """
+    for price in (job.fare, job.pay):
+        remove_lines(price, METER)
+
+    currency = job.fare.total.currency_code
+    estimate = job.fare.total.minor_units
+    difference = fare - estimate
+    pay_difference = compute_pay_share(job, difference)
+
+    why = build_reason(code, to_money_value(fare, currency), to_money_value(estimate, currency))
+    job.fare.total.minor_units += add_line(job.fare, METER, difference, why)
+    job.pay.total.minor_units += add_line(job.pay, METER, pay_difference, why)
+
+
 def remove_lines(price: types_pb.Price, kind: types_pb.PriceLineKind.ValueType) -> None:
     """Remove the lines of a kind from a price and its total, in place."""
     for index in reversed(range(len(price.lines))):

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from dispatcher import policy
 from dispatcher.core import commands
 from dispatcher.core.commands import Command
+from dispatcher.core.errors import NotInMemory
+from dispatcher.core.events import get_changed_past_job
 from dispatcher.core.ids import SECRET_BYTES
 from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.core.times import SECOND
+from dispatcher.explain.timeline.subjects import get_history_job_ids
 from dispatcher.market import Market, queries
 from dispatcher.market.engine.driver import Chore, Driver, SimulatedPositions
 from dispatcher.market.job_model.stops import get_route
@@ -116,9 +119,31 @@ class MarketHarness:
         return harness
 
     def do(self, command: Command) -> list[events_pb.Event]:
+        """Decide and apply a command. Like a server, repeat it with the job's events if the market asks for them."""
+        try:
+            return self._attempt(command)
+        except NotInMemory as missing:
+            past = self.read_past(missing.job_id) if missing.needs_events else None
+            if past is None:
+                raise
+            return self._attempt(replace(command, past=past))
+
+    def _attempt(self, command: Command) -> list[events_pb.Event]:
         for events in self.market.iter_preparations(command, self.now):
             self.take(events)
         return self.take(self.market.decide(command, self.now))
+
+    def read_past(self, job_id: str = "job") -> commands.PastJob | None:
+        """Return a job and its events as the SQL projections would have them, or None if the log has no such job."""
+        events = [event for event in self.log if job_id in get_history_job_ids(event, event.WhichOneof("body") or "")]
+        job = queries.jobs(self.market).get(job_id)
+        if job is None and events:
+            market = Market()
+            for event in self.log:
+                market.apply([event])
+                if event in events:
+                    job = queries.jobs(market).get(job_id) or get_changed_past_job(event) or job
+        return job and commands.PastJob(job=job, events=tuple(reversed(events)))
 
     def wait(self, seconds: float) -> list[events_pb.Event]:
         """Let time pass, and do everything that falls due."""

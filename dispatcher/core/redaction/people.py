@@ -88,6 +88,7 @@ IMPERSONAL_FIELDS = require_exhaustive(
             "reservation_offer_id",
             "intervention_decision_id",
             "corrected_decision_id",
+            "superseded_hold_ids",
             "accepted_violations",
             "job_ids",
             "queued_job_ids",

@@ -37,6 +37,7 @@ _ACTIONS = require_exhaustive(
         transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("{operator} corrected the timesheet."),
         transparency_pb.INTERVENTION_KIND_REFUND: N_("{operator} gave a refund."),
         transparency_pb.INTERVENTION_KIND_CORRECT_CASH: N_("{operator} corrected the cash."),
+        transparency_pb.INTERVENTION_KIND_CORRECT_FARE: N_("{operator} corrected the fare."),
         transparency_pb.INTERVENTION_KIND_ADD_CHARGE: N_("{operator} added a charge."),
         transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_("{operator} took back the delivery."),
         transparency_pb.INTERVENTION_KIND_ADMIT_COURIER: N_("{operator} admitted the courier."),

@@ -206,6 +206,8 @@ def describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> str
     if body.gives_up and not body.follow_up:
         sentence = narrator.gettext("{courier} cannot go on, and still has the goods.", courier=job.courier_id)
         return join_sentences(sentence, describe_reason(job.stops[LAST].reason, narrator))
+    if not body.stop_id and any(line.kind == types_pb.PRICE_LINE_KIND_METER for line in job.fare.lines):
+        return narrator.gettext("The fare is now {fare}.", fare=job.fare.total)
     if not body.stop_id:  # a quoted change
         return _describe_new_route(job, narrator)
 
@@ -364,7 +366,7 @@ def describe_refund(body: events_pb.JobRefunded, narrator: Narrator) -> str:
     return narrator.gettext("The refunds of the job add up to {amount}.", amount=total)
 
 
-def describe_correction(body: events_pb.JobCorrected, narrator: Narrator) -> str:
+def describe_correction(body: events_pb.JobCorrected | events_pb.LostJobCompleted, narrator: Narrator) -> str:
     job = body.job
     totals = narrator.gettext(
         N_("After the correction, the fare is {fare}, the pay is {pay}, and the cash is {cash}.")
@@ -403,7 +405,21 @@ def describe_reports(stop_reports: Iterable[events_pb.StopReport], narrator: Nar
     for report in stop_reports:
         purpose = {PICKUP_ID: PICKUP, DROPOFF_ID: DROPOFF}.get(report.stop, BETWEEN)
         step = events_pb.StopReported(courier_id=report.courier_id, stop=report.stop, purpose=purpose, step=report.step)
-        texts += [describe_stop_report(step, narrator), describe_cash_taken(report, narrator)]
+        if report.ends_here:
+            texts.append(narrator.gettext("{courier} ended the ride at another place.", courier=report.courier_id))
+        if report.HasField("meter_minor_units"):
+            meter = narrator.format_money(report.meter_minor_units)
+            texts.append(narrator.gettext("The taximeter showed {amount}.", amount=meter))
+        if report.HasField("expense"):
+            kind = narrator.format_choice(job_pb.ExpenseKind, report.expense.kind)
+            amount = narrator.format_money(report.expense.minor_units)
+            texts.append(
+                narrator.gettext(
+                    "{courier} added an expense: {kind}.", courier=report.courier_id, kind=f"{kind}, {amount}"
+                )
+            )
+        if report.step:
+            texts += [describe_stop_report(step, narrator), describe_cash_taken(report, narrator)]
     return join_sentences(*map(capitalise, texts))
 
 

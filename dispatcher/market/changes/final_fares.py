@@ -6,9 +6,8 @@ Both are changes of the job that need nobody's answer, because the rider is in t
 from __future__ import annotations
 
 from dispatcher.core.commands import PositionUpdate
-from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import clear_fields, copy_message
-from dispatcher.core.reasons import build_reason, to_money_value
 from dispatcher.core.times import timestamp_us
 from dispatcher.market.changes.decide import build_terms, draft_edit, draft_outcome
 from dispatcher.market.changes.jobs import (
@@ -21,12 +20,13 @@ from dispatcher.market.changes.jobs import (
 )
 from dispatcher.market.job_model.stops import LAST, count_passed_stops, get_route, to_point
 from dispatcher.market.payments.odometer import find_nearest_position
-from dispatcher.market.shared.job_checks import get_picked_up_job
+from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_job
+from dispatcher.market.shared.late_work import find_courier_part, keep_late_fare
 from dispatcher.market.state.changes import ASKED, MADE, WITHDRAWN
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from dispatcher.money.prices import METER, compute_pay_share, remove_lines
-from dispatcher.money.tariffs import add_line, is_flat
+from dispatcher.money.prices import METER, remove_lines, set_final_fare
+from dispatcher.money.tariffs import is_flat
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import RepriceRideRequest
@@ -38,19 +38,25 @@ BY_DRIVER = "the driver has priced the ride again"
 def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Context) -> str:
     """Move the drop-off of a ride to where its driver is, or set its fare to the taximeter's amount, or both.
 
+    If the ride has left its driver, the request waits for an operator.
+
     Raises:
         InvalidField: The request asks for neither, or the job is no ride.
         WrongState: The rider is not in the car, the market has no taximeters, or the ride cannot end here.
     """
-    job = get_picked_up_job(state, request.job_id, request.courier_id, "its final fare")
     has_meter = request.HasField("meter_minor_units")
-    if job.kind != types_pb.JOB_KIND_RIDE:
-        raise InvalidField("job_id", "must name a ride", "NOT_A_RIDE")
-    if not (request.ends_here or has_meter):
-        raise InvalidField("meter_minor_units", "is required unless ends_here is set")
-    if has_meter and not state.get_job_policy(job).payments.taximeter:
-        raise WrongState("NO_TAXIMETER", "the prices of this market are fixed, and no estimates", job_id=job.job_id)
+    try:
+        job = get_picked_up_job(state, request.job_id, request.courier_id, "its final fare")
+    except (NotFound, NotYours, WrongState):
+        job = get_job_or_past(state, request.job_id, context.past)
+        work = find_courier_part(state, job, request.courier_id)
+        if work is None or job.job_id in state.couriers[request.courier_id].job_ids:
+            raise
+        _check_request(state, job, request)
+        keep_late_fare(job, work, request, context)
+        return job.job_id
 
+    _check_request(state, job, request)
     position = context.live.seen(job.courier_id)
     new_job = copy_message(job)
     for price in (new_job.fare, new_job.pay):
@@ -58,7 +64,7 @@ def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Conte
     if request.ends_here:
         new_job = _end_here(state, new_job, position, context.now_us)
     if has_meter:
-        _add_meter_lines(new_job, request.meter_minor_units)
+        set_final_fare(new_job, request.meter_minor_units)
 
     if job.change.state == ASKED:
         draft_outcome(job, WITHDRAWN, BY_DRIVER, context)
@@ -66,6 +72,22 @@ def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Conte
     plan = plan_after_change(state, new_job, position, context.now_us, reorder=request.ends_here)
     draft_edit(state, Edit(new_job, is_minor=False), plan, position, BY_DRIVER, context)
     return job.job_id
+
+
+def _check_request(state: MarketState, job: job_pb.Job, request: RepriceRideRequest) -> None:
+    has_meter = request.HasField("meter_minor_units")
+    if job.kind != types_pb.JOB_KIND_RIDE:
+        raise InvalidField("job_id", "must name a ride", "NOT_A_RIDE")
+    if not (request.ends_here or has_meter):
+        raise InvalidField("meter_minor_units", "is required unless ends_here is set")
+    if has_meter:
+        check_taximeter(state, job)
+
+
+def check_taximeter(state: MarketState, job: job_pb.Job) -> None:
+    """Raise WrongState unless the policy that priced a job has taximeters."""
+    if not state.get_job_policy(job).payments.taximeter:
+        raise WrongState("NO_TAXIMETER", "the prices of this market are fixed, and no estimates", job_id=job.job_id)
 
 
 def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | None, now_us: int) -> job_pb.Job:
@@ -105,21 +127,6 @@ def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | No
 
     new_job.end_here_minor_units = new_job.fare.total.minor_units - job.fare.total.minor_units
     return new_job
-
-
-def _add_meter_lines(job: job_pb.Job, meter: int) -> None:
-    """Add the lines that make the fare the meter's amount, in place.
-
-    The driver's share of the difference is their share of the estimate, and at most all of it.
-    """
-    currency = job.fare.total.currency_code
-    estimate = job.fare.total.minor_units
-    difference = meter - estimate
-    pay_difference = compute_pay_share(job, difference)
-
-    why = build_reason(types_pb.REASON_CODE_METER, to_money_value(meter, currency), to_money_value(estimate, currency))
-    job.fare.total.minor_units += add_line(job.fare, METER, difference, why)
-    job.pay.total.minor_units += add_line(job.pay, METER, pay_difference, why)
 
 
 def _draft_decision(job: job_pb.Job, new_job: job_pb.Job, context: Context) -> job_pb.JobChange:

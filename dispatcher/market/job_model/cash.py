@@ -56,6 +56,11 @@ def compute_unpaid(job: job_pb.Job, fare: int) -> int:
     return fare + expenses - paid
 
 
+def compute_fare_paid(job: job_pb.Job) -> int:
+    """Return how much of a job's fare its cash has paid, after the expenses."""
+    return min(max(-compute_unpaid(job, 0), 0), job.fare.total.minor_units)
+
+
 def _compute_goods_due(job: job_pb.Job, stop: job_pb.JobStop) -> int:
     """Return the cash on delivery of a stop, less what all attempts at it have taken. Negative if overpaid."""
     first_id = stop.first_attempt_id or stop.stop_id

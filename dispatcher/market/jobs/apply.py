@@ -212,6 +212,8 @@ def job_failed(state: MarketState, event: Event) -> None:
         note_setback(state, body.job_id, body.courier_id, body.reason, has_goods=True)
     elif body.nobody_there and body.by != job_pb.ACTOR_OPERATOR:
         note_setback(state, body.job_id, body.courier_id, body.reason, nobody_there=True)
+    elif body.at_platform_cost and body.by != job_pb.ACTOR_OPERATOR:
+        note_setback(state, body.job_id, body.courier_id, body.reason, is_failed_ride=True)
     job.fault = body.fault
     set_why(job, get_why(body))
 

@@ -16,6 +16,7 @@ from dispatcher.core.times import DAY_US, SECOND, duration_us, set_time, timesta
 from dispatcher.market.changes.cancellation_fees import build_cancellation_postings, judge_cancellation
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import compute_fare_paid
 from dispatcher.market.job_model.lifecycle import Step, build_requeue_event, next_state
 from dispatcher.market.job_model.orders import fill_order
 from dispatcher.market.job_model.promises import build_trip, compute_promise_us
@@ -31,6 +32,8 @@ from dispatcher.market.job_model.stops import (
     with_route,
 )
 from dispatcher.market.job_model.surcharges import compute_job_surcharges
+from dispatcher.market.payments.evidence import JobTrail
+from dispatcher.market.payments.odometer import Odometer
 from dispatcher.market.reservations.decide import build_late_fee, end_reservation_or_offer
 from dispatcher.market.rounds.offers import build_withdrawal, get_open_offers
 from dispatcher.market.rounds.surge import NO_SURGE, surge_at
@@ -288,9 +291,12 @@ def draft_failure(
 
     The courier earns the full pay. The client pays the fare up to the last door that was reached, and can contest that
     charge. They pay at least the cancellation fee if they are at fault, or if a report ends the job instead of the
-    return that they owe.
+    return that they owe. Cash that a rider has paid counts as the fare.
     """
-    if job.follow_up.called_off_by or was_reached(get_dropoff(job)):  # the fare is that of the trip so far
+    is_ride = job.kind == types_pb.JOB_KIND_RIDE
+    is_failed_by_driver = is_ride and failed.by != job_pb.ACTOR_OPERATOR
+    is_reached = was_reached(get_dropoff(job)) or (is_failed_by_driver and _is_driven(state, job, drafts.now_us))
+    if job.follow_up.called_off_by or is_reached:  # the fare is that of the trip so far
         fare_lines = list(job.fare.lines)
     else:
         fare_lines = prorate_fare(job, measure_served_part(state, job))
@@ -304,6 +310,12 @@ def draft_failure(
         if fee_line.minor_units:
             fare_lines.append(fee_line)
 
+    charged = sum(line.minor_units for line in fare_lines)
+    cash_fare = compute_fare_paid(job) if is_ride else 0
+    if cash_fare > charged:
+        fare_lines.append(types_pb.PriceLine(kind=ledger.BASE, minor_units=cash_fare - charged, why=ledger.PAID_IN_CAR))
+
+    failed.at_platform_cost = is_failed_by_driver and job.pay.total.minor_units > max(charged, cash_fare)
     failed.job_id = job.job_id
     failed.courier_id = job.courier_id
     failed.postings.CopyFrom(ledger.build_failure_postings(job, fare_lines, state.policy.tax_basis_points))
@@ -313,6 +325,13 @@ def draft_failure(
         event.job_failed.policy_version = state.get_job_policy(job).version
         event.job_failed.decision_id = drafts.new_id("served part", event)
     return event.job_failed
+
+
+def _is_driven(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
+    """Return whether the positions of a job's courier reach its drop-off."""
+    if state.phones is None:
+        return False
+    return JobTrail(state, job, Odometer(state, job.courier_id, now_us), now_us).has_reached_last_stop()
 
 
 def _check_and_price(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int) -> None:

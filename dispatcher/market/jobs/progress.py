@@ -56,9 +56,11 @@ from dispatcher.market.jobs.reports import (
     build_stop_report,
     check_cash_reason,
     draft_cash,
+    is_seen_at,
     keep_late_report,
+    name_former_stop,
 )
-from dispatcher.market.payments.odometer import JITTER_M, build_reach, get_trail
+from dispatcher.market.payments.odometer import build_reach, get_trail
 from dispatcher.market.payments.tips_and_expenses import draft_cash_tip
 from dispatcher.market.payments.waiting import compute_paid_wait_us, get_client_wait_start_us, get_pickup_wait_tariff
 from dispatcher.market.rounds.assigned import check_reason
@@ -72,7 +74,6 @@ from dispatcher.money.cancellation import find_cancellation_row, judge_no_show
 from dispatcher.money.prices import METER, Waiting, add_waiting, build_waiting_line
 from dispatcher.policy.defaults import LATE_REPORT_US
 from geo.positions.presence import Sightings, find_first_possible_us
-from geo.travel.models import scalar_great_circle_m
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -149,8 +150,8 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
     try:
         job = get_held_job(state, progress.job_id, request.courier_id)
         if job.follow_up.called_off_by:
-            request = _name_former_stop(job, request, context)
-        report = read_report(state, job, request.progress)
+            progress = name_former_stop(job, progress, context, context.live.clock_offset_us(job.courier_id))
+        report = read_report(state, job, progress)
     except (NotFound, NotYours, WrongState):
         if keep_late_report(state, request, context):
             return ""
@@ -192,22 +193,6 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
     if not ends_shift and 0 < courier.break_start_time.seconds <= at_us // SECOND:
         draft_break(courier, events_pb.Occurred(reported_time=timestamp(at_us)), context, on_break=False)
     return job.job_id
-
-
-def _name_former_stop(job: job_pb.Job, request: ReportProgressRequest, context: Context) -> ReportProgressRequest:
-    """Return a report that names no stop as one about the drop-off, if the app cannot have known of the call-off."""
-    progress = request.progress
-    dropoff = get_dropoff(job)
-    at_us = timestamp_us(progress.occurred_time) + context.live.clock_offset_us(job.courier_id)
-    is_older = progress.HasField("occurred_time") and at_us < timestamp_us(dropoff.end_time)
-    is_at_door = _is_seen_at(job, dropoff, context) and not _is_seen_at(job, job.stops[LAST], context)
-    is_about_door = is_older or is_at_door or progress.cash_minor_units
-    if progress.stop or progress.step not in (ARRIVED_AT_LAST, COMPLETED) or not is_about_door:
-        return request
-
-    named_request = copy_message(request)
-    named_request.progress.stop = dropoff.stop_id
-    return named_request
 
 
 def draft_reported_cash(
@@ -326,15 +311,7 @@ def _fails_at_door(job: job_pb.Job, report: Report, context: Context) -> bool:
     if progress.nobody_there or progress.goods_left or open_stops(job) != [report.stop]:
         return progress.nobody_there
 
-    return bool(progress.stop) or report.stop.HasField("arrive_time") or _is_seen_at(job, report.stop, context)
-
-
-def _is_seen_at(job: job_pb.Job, stop: job_pb.JobStop, context: Context) -> bool:
-    """Return whether the newest position of a job's courier is at a stop."""
-    position = context.live.seen(job.courier_id)
-    if position is None:
-        return False
-    return scalar_great_circle_m(position.latitude, position.longitude, *to_point(stop.place.position)) <= JITTER_M
+    return bool(progress.stop) or report.stop.HasField("arrive_time") or is_seen_at(job, report.stop, context)
 
 
 def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events_pb.JobFailed:

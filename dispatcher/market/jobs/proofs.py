@@ -10,8 +10,8 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import BETWEEN, LAST, find_latest_attempt, format_stop_name, get_stop
-from dispatcher.market.jobs.reports import find_courier_part
 from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_job
+from dispatcher.market.shared.late_work import find_courier_part
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from gig.v1 import events_pb2 as events_pb

@@ -8,18 +8,28 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from dispatcher.core import money
-from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import compute_due_at, differs_from_due, take_cash
-from dispatcher.market.job_model.stops import FIRST, HANDOVER, LAST, find_latest_attempt, get_stop
+from dispatcher.market.job_model.stops import (
+    FIRST,
+    HANDOVER,
+    LAST,
+    find_latest_attempt,
+    get_dropoff,
+    get_stop,
+    to_point,
+)
+from dispatcher.market.payments.odometer import JITTER_M
 from dispatcher.market.shared.job_checks import get_job_or_past
-from dispatcher.market.shared.updates import build_stop_reports
+from dispatcher.market.shared.late_work import draft_late_reports, find_courier_part, view_as_reported
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.policy.defaults import max_cash_minor_units
+from geo.travel.models import scalar_great_circle_m
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -37,8 +47,6 @@ STEPS_AT_FIRST = (ARRIVED, PICKED_UP, NO_SHOW)
 # Steps that do not give an interrupted job back to the courier who reports them.
 GIVING_UP = (FAILED, NO_SHOW, *lifecycle.FOLLOW_UP_STEPS)
 _GENERAL_STEPS = {PICKED_UP: COMPLETED, NO_SHOW: FAILED, ARRIVED_AT_LAST: ARRIVED}
-# How many late reports of one step can wait, each with another amount of cash.
-MAX_REPORT_VERSIONS = 3
 
 
 # --- Cash
@@ -125,23 +133,50 @@ def draft_cash(job: job_pb.Job, reports: Iterable[StopReport], drafts: Drafts) -
     return job
 
 
+# --- The stop of a report
+
+
+def name_former_stop(
+    job: job_pb.Job, progress: courier_pb.Progress, context: Context, clock_offset_us: int = 0
+) -> courier_pb.Progress:
+    """Return a report without a stop as one about the drop-off, if its author cannot have known of the job's call-off.
+
+    Otherwise it would count as the return of the goods, and their cash could be booked at both stops.
+    """
+    if not job.follow_up.called_off_by or progress.stop or progress.step not in (ARRIVED_AT_LAST, COMPLETED):
+        return progress
+
+    dropoff = get_dropoff(job)
+    at_us = timestamp_us(progress.occurred_time) + clock_offset_us
+    is_older = progress.HasField("occurred_time") and at_us < timestamp_us(dropoff.end_time)
+    is_at_door = is_seen_at(job, dropoff, context) and not is_seen_at(job, job.stops[LAST], context)
+    if not (is_older or is_at_door or progress.cash_minor_units):
+        return progress
+
+    named_progress = copy_message(progress)
+    named_progress.stop = dropoff.stop_id
+    return named_progress
+
+
+def is_seen_at(job: job_pb.Job, stop: job_pb.JobStop, context: Context) -> bool:
+    """Return whether the newest position of a job's courier is at a stop."""
+    position = context.live.seen(job.courier_id)
+    if position is None:
+        return False
+    return scalar_great_circle_m(position.latitude, position.longitude, *to_point(stop.place.position)) <= JITTER_M
+
+
 # --- Late reports
 
 
-def find_courier_part(state: MarketState, job: job_pb.Job, courier_id: str) -> InterruptedJob | None:
-    """Return a copy of what the market knows about a courier's work on a job, or None if they never held it."""
-    interrupted = state.find_interrupted_job(job.job_id, courier_id)
-    if job.courier_id != courier_id or not job.HasField("assign_time"):
-        return copy_message(interrupted) if interrupted else None
-
-    work = copy_message(interrupted or InterruptedJob(job_id=job.job_id, courier_id=courier_id))
-    if not work.HasField("pay") or job.state == lifecycle.COMPLETED:
-        work.pay.CopyFrom(job.pay)
-        work.paid_minor_units = job.money.pay_minor_units + job.money.held_minor_units + job.money.refused_minor_units
-
-    served_ids = {report.stop for report in work.recorded if report.step == COMPLETED}
-    work.recorded.extend(report for report in build_stop_reports(job) if report.stop not in served_ids)
-    return work
+def _replaces_cash(job: job_pb.Job, report: StopReport, progress: courier_pb.Progress) -> bool:
+    """Return whether the end of a job, reported against another bill than the recorded one, changes its cash or tip."""
+    taken = job.stops[LAST].cash_taken
+    if report.step != COMPLETED or report.stop != job.stops[LAST].stop_id:
+        return False
+    if not progress.HasField("cash_minor_units"):  # an amount that somebody has entered is better than a default
+        return taken.due_minor_units == taken.minor_units != report.cash.minor_units
+    return (report.cash.minor_units, report.cash.tip_minor_units) != (taken.minor_units, taken.tip_minor_units)
 
 
 def adds_information(earlier: Iterable[StopReport], report: StopReport, progress: courier_pb.Progress) -> bool:
@@ -176,9 +211,15 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
         return False
 
     at_us = context.now_us
+    offset_us = context.live.clock_offset_us(courier_id)
     if progress.HasField("occurred_time"):
-        at_us = min(timestamp_us(progress.occurred_time) + context.live.clock_offset_us(courier_id), at_us)
-    report = build_stop_report(state, job, courier_id, progress, at_us, "progress")
+        at_us = min(timestamp_us(progress.occurred_time) + offset_us, at_us)
+
+    progress = name_former_stop(job, progress, context, offset_us)
+    reported_job = view_as_reported(job, work)
+    report = build_stop_report(state, reported_job, courier_id, progress, at_us, "progress")
+    is_new = adds_information(work.recorded, report, progress)
+    is_new |= reported_job is not job and _replaces_cash(job, report, progress)
 
     if job.job_id in state.couriers[courier_id].job_ids:
         stop = get_stop(job, report.stop)
@@ -187,24 +228,8 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
     else:
         is_work = bool(work.recorded or work.waiting) or progress.step not in GIVING_UP
 
-    if not (is_work or progress.HasField("cash_minor_units")) or not adds_information(work.recorded, report, progress):
+    if not (is_work or progress.HasField("cash_minor_units")) or not is_new:
         return False
-    if not adds_information(work.waiting, report, progress):
-        return True
-
-    key = (report.stop, report.step)
-    refused_keys = [(other.stop, other.step) for other in work.refused]
-    waiting_keys = [(other.stop, other.step) for other in work.waiting]
-    if key in refused_keys or waiting_keys.count(key) >= MAX_REPORT_VERSIONS:
-        text = "an operator has refused this report, or has several versions of it: call the desk"
-        raise WrongState("ALREADY_REPORTED", text, job_id=job.job_id)
-
-    late_work = events_pb.WorkReportedLate(
-        job_id=job.job_id,
-        courier_id=courier_id,
-        client_id=job.client_id,
-        reports=prepend_skipped_reports(job, work, report),
-        reason=progress.reason,
-    )
-    context.add(work_reported_late=late_work)
+    if adds_information(work.waiting, report, progress):
+        draft_late_reports(job, work, prepend_skipped_reports(job, work, report), progress.reason, context)
     return True

@@ -6,10 +6,17 @@ from dispatcher.core.events import event_body
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import DAY_US, duration_us, timestamp_us
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.payments.holds import drop_superseded_lines
 from dispatcher.market.series.apply import push_series
 from dispatcher.market.shared.conduct import end_unfounded_watches, recheck_old_findings
 from dispatcher.market.shared.reservations import reschedule
-from dispatcher.market.shared.updates import keep_from_courier, open_online_period, push_period, update_plan_columns
+from dispatcher.market.shared.updates import (
+    add_earnings,
+    keep_from_courier,
+    open_online_period,
+    push_period,
+    update_plan_columns,
+)
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rounds import build_row_without_zones, update_zone_columns
@@ -32,6 +39,7 @@ _CASH_CORRECTIONS = (
     transparency_pb.INTERVENTION_KIND_CORRECT_CASH,
     transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY,
 )
+_SUPERSEDED = " An operator has since corrected the bill, so this review no longer changes the fare or the pay."
 
 
 # --- Interventions
@@ -53,7 +61,10 @@ def operator_acted(state: MarketState, event: Event) -> None:
             keep_from_courier(state, state.jobs[job_id], courier_id)
 
     is_resolved = kind == transparency_pb.INTERVENTION_KIND_MARK_RESOLVED
-    if is_resolved or kind in _CASH_CORRECTIONS:
+    corrects_bill = body.HasField("work_time")
+    if corrects_bill and courier_id in state.couriers:
+        add_earnings(state, courier_id, body.postings, timestamp_us(body.work_time))
+    if is_resolved or corrects_bill or kind in _CASH_CORRECTIONS:
         state.cash_differences = {
             key: difference for key, difference in state.cash_differences.items() if key[0] not in job_ids
         }
@@ -105,6 +116,10 @@ def _record_adjustment(state: MarketState, event: Event) -> None:
 def lost_job_completed(state: MarketState, event: Event) -> None:
     body = event.lost_job_completed
     ended_job_changed(state, event)
+    for report in body.cash_differences:
+        difference = events_pb.CashReported(job_id=body.job.job_id, report=report)
+        state.cash_differences[difference.job_id, report.stop] = difference
+
     if interrupted := state.find_interrupted_job(body.job.job_id, body.courier_id):
         interrupted.recorded.extend(body.reports)
         _end_wait(state, interrupted, event)
@@ -124,6 +139,12 @@ def ended_job_changed(state: MarketState, event: Event) -> None:
     job = state.jobs.get(new_job.job_id)
     if job is not None:
         job.CopyFrom(new_job)
+
+    for review in state.reviews.values() if new_job.superseded_hold_ids else ():
+        held_lines = len(review.held_pay) + len(review.held_charges)
+        drop_superseded_lines(review, new_job)
+        if len(review.held_pay) + len(review.held_charges) < held_lines:
+            review.statement += _SUPERSEDED
 
 
 def intake_paused(state: MarketState, event: Event) -> None:

@@ -1,24 +1,24 @@
-"""Correct a job that has ended: its cash, a further charge, or a wrong delivery. Each only adds entries."""
+"""Correct a job that has ended: its cash, its fare, a further charge, or a wrong delivery. Each only adds entries."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-from dispatcher.core.errors import InvalidField, NotInMemory, WrongState
-from dispatcher.core.events import WITH_POSTINGS
+from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import clear_fields, copy_message
-from dispatcher.core.times import duration_us, timestamp_us
+from dispatcher.core.times import duration_us, known_end_us, timestamp, timestamp_us
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import compute_unpaid, take_cash
+from dispatcher.market.job_model.cash import take_cash
 from dispatcher.market.job_model.orders import to_job_spec
 from dispatcher.market.job_model.stops import FIRST, LAST, get_dropoff, get_stop
 from dispatcher.market.jobs.decide import place_new
+from dispatcher.market.jobs.progress import compute_job_top_up
 from dispatcher.market.jobs.reports import COMPLETED, build_stop_report
+from dispatcher.market.payments.rebilling import History, get_job_with_history, rebill
 from dispatcher.market.shared.interventions import get_job_fields, record_intervention
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger
+from dispatcher.money.prices import append_line, remove_lines, set_final_fare
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -26,24 +26,28 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.operations_service_pb2 import InterveneRequest
 
-# The money of these events is a fee or a compensation for an earlier booking of the job, and not for its delivery.
-_EARLIER_BOOKINGS = ("job_released", "reservation_ended")
+TOP_UP = types_pb.PRICE_LINE_KIND_TOP_UP
 
 
-def _get_ended_job(state: MarketState, context: Context) -> tuple[job_pb.Job, Sequence[events_pb.Event]]:
-    """Return a copy of the job to correct, and its events. Only the SQL projections know these."""
-    job_id = context.item_id
-    if context.past is None:
-        raise NotInMemory(job_id, needs_events=True)
-
-    job = state.jobs.get(job_id, context.past.job)
+def _get_ended_job(state: MarketState, context: Context) -> tuple[job_pb.Job, History]:
+    """Return a copy of the job to correct, and its events."""
+    job, history = get_job_with_history(state, context)
+    job_id = job.job_id
     if job.state not in lifecycle.TERMINAL:
         raise WrongState("JOB_STATE", f"job {job_id!r} has not ended: edit it, or wait for its end", job_id=job_id)
-    if job.sequence > context.past.job.sequence:
-        raise WrongState("JOB_CHANGED", f"job {job_id!r} has just changed: look at it, and try again", job_id=job_id)
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(job.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job_id)
-    return copy_message(job), context.past.events
+    return job, history
+
+
+def _draft_new_bill(
+    state: MarketState, job: job_pb.Job, history: History, context: Context, *, only_cash: bool = False
+) -> job_pb.Job:
+    """Add the difference of a job's bill to the intervention that was just drafted, and draft the job's new record."""
+    acted = context.events[LAST].operator_acted
+    acted.work_time.CopyFrom(timestamp(known_end_us(job)))
+    acted.postings.MergeFrom(rebill(state, job, [*context.events, *history], only_cash=only_cash))
+    return _draft_corrected_job(job, context)
 
 
 def _draft_corrected_job(job: job_pb.Job, context: Context) -> job_pb.Job:
@@ -59,7 +63,7 @@ def _draft_corrected_job(job: job_pb.Job, context: Context) -> job_pb.Job:
 @decides(transparency_pb.INTERVENTION_KIND_CORRECT_CASH)
 def correct_cash(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Post the difference between the cash that was really taken at a stop and the cash in the books."""
-    job, events = _get_ended_job(state, context)
+    job, history = _get_ended_job(state, context)
     correction = request.correction
     if not correction.HasField("cash_minor_units"):
         raise InvalidField("correction.cash_minor_units", "is required: enter the cash that the courier really took")
@@ -72,7 +76,7 @@ def correct_cash(state: MarketState, request: InterveneRequest, context: Context
         raise InvalidField("correction.cash_minor_units", "is the amount in the books already", "NOTHING_TO_CORRECT")
 
     # Before a handover, another courier took the cash.
-    reports = (event.cash_reported.report for event in events)
+    reports = (event.cash_reported.report for event in history)
     courier_id = next((report.courier_id for report in reports if report.stop == stop.stop_id), job.courier_id)
     progress = courier_pb.Progress(
         step=COMPLETED, stop=stop.stop_id, cash_minor_units=correction.cash_minor_units, cash_reason=request.reason
@@ -80,32 +84,72 @@ def correct_cash(state: MarketState, request: InterveneRequest, context: Context
     report = build_stop_report(state, job, courier_id, progress, context.now_us, "correction")
     report.stop = stop.stop_id  # and not a later attempt at it
 
-    postings = take_cash(job, report, booked)
-    if job.kind == types_pb.JOB_KIND_RIDE and job.state == lifecycle.COMPLETED:
-        postings.MergeFrom(_correct_cash_tip(job))
-
     record_intervention(
         context,
         request.kind,
         request,
-        postings,
+        take_cash(job, report, booked),
         **get_job_fields(job) | {"courier_id": courier_id},
+        stop_id=stop.stop_id,
         cash_minor_units=correction.cash_minor_units,
         earlier_cash_minor_units=booked,
     )
-    _draft_corrected_job(job, context)
+    _draft_new_bill(state, job, history, context, only_cash=True)
     return job.job_id
 
 
-def _correct_cash_tip(ride: job_pb.Job) -> types_pb.Postings:
-    """Make the tip of a ride what its cash exceeds the bill by, in place. Return the postings of the difference."""
-    cash = ride.stops[LAST].cash_taken
-    fare = max(ride.fare.total.minor_units, ride.money.fare_minor_units)  # the latter has charges, but no held money
-    difference = max(-compute_unpaid(ride, fare), -cash.tip_minor_units)
+# --- Fares
 
-    cash.tip_minor_units += difference
-    ride.money.tip_minor_units += difference
-    return ledger.build_tip_postings(ride, difference)
+
+@decides(transparency_pb.INTERVENTION_KIND_CORRECT_FARE)
+def correct_fare(state: MarketState, request: InterveneRequest, context: Context) -> str:
+    """Set the final fare of a completed ride, and post the difference. The pay follows in proportion."""
+    job, history = _get_ended_job(state, context)
+    fare = request.correction.fare_minor_units
+    old_fare = job.fare.total.minor_units
+    if not request.correction.HasField("fare_minor_units"):
+        raise InvalidField("correction.fare_minor_units", "is required: enter the final fare of the ride")
+    if job.kind != types_pb.JOB_KIND_RIDE or job.state != lifecycle.COMPLETED:
+        text = f"job {job.job_id!r} is not a completed ride: refund it, or add a charge"
+        raise WrongState("JOB_STATE", text, job_id=job.job_id)
+    if fare == old_fare:
+        raise InvalidField("correction.fare_minor_units", "is the fare of this ride already", "NOTHING_TO_CORRECT")
+
+    reprice_ended_job(state, job, fare, types_pb.REASON_CODE_CORRECTED_FARE)
+    record_intervention(
+        context, request.kind, request, **get_job_fields(job), fare_minor_units=fare, earlier_fare_minor_units=old_fare
+    )
+    _draft_new_bill(state, job, history, context)
+    return job.job_id
+
+
+def reprice_ended_job(
+    state: MarketState, job: job_pb.Job, fare: int | None, code: types_pb.ReasonCode.ValueType, end_us: int = 0
+) -> None:
+    """Set the final fare of a completed job, and raise its pay to the job's pay floor, in place.
+
+    Args:
+        state: The market.
+        job: The completed job.
+        fare: The final fare in minor units, or None if it stays.
+        code: Who has set that fare.
+        end_us: When the job really ended, in market time, if that is newly known. Otherwise its pay floor stays.
+    """
+    keeps_floor = not end_us and any(line.kind == TOP_UP for line in job.pay.lines)
+    old_pay = job.pay.total.minor_units
+    remove_lines(job.pay, TOP_UP)
+
+    if fare is not None:
+        cash = job.stops[LAST].cash_taken
+        if job.pays_cash and job.stops[LAST].HasField("cash_taken"):
+            cash.due_minor_units = max(cash.due_minor_units + fare - job.fare.total.minor_units, 0)
+        set_final_fare(job, fare, code)
+
+    if keeps_floor:
+        shortfall = max(old_pay - job.pay.total.minor_units, 0)
+        append_line(job.pay, types_pb.PriceLine(kind=TOP_UP, minor_units=shortfall, why=ledger.CORRECTION))
+    elif top_up := compute_job_top_up(state, job, end_us or timestamp_us(job.end_time)):
+        append_line(job.pay, top_up)
 
 
 # --- Charges
@@ -139,7 +183,7 @@ def add_charge(state: MarketState, request: InterveneRequest, context: Context) 
 @decides(transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY)
 def take_back_delivery(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Reverse the money of a delivery that has not happened, and place a new job for its goods. The job stays ended."""
-    job, events = _get_ended_job(state, context)
+    job, history = _get_ended_job(state, context)
     if job.kind != types_pb.JOB_KIND_DELIVERY or job.state != lifecycle.COMPLETED or job.HasField("replaced_by"):
         text = f"job {job.job_id!r} is not a completed delivery, or has been taken back already"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
@@ -150,21 +194,13 @@ def take_back_delivery(state: MarketState, request: InterveneRequest, context: C
         text = f"the addresses of job {job.job_id!r} are no longer stored: refund it, and place a new job"
         raise WrongState("JOB_TOO_OLD", text, job_id=job.job_id)
 
-    kinds = ((event, event.WhichOneof("body") or "") for event in events)
-    booked = [
-        getattr(event, kind).postings
-        for event, kind in kinds
-        if kind in WITH_POSTINGS and kind not in _EARLIER_BOOKINGS
-    ]
-    postings = ledger.build_reversal_postings(job, booked)
-    ledger.record_reversal(job.money, postings)
     job.outcome = job_pb.JOB_OUTCOME_TAKEN_BACK
     for stop in job.stops:
         if stop.HasField("cash_taken"):
             stop.cash_taken.CopyFrom(job_pb.CashTaken(due_minor_units=stop.cash_taken.due_minor_units))
 
-    record_intervention(context, request.kind, request, postings, **get_job_fields(job))
-    corrected_job = _draft_corrected_job(job, context)
+    record_intervention(context, request.kind, request, **get_job_fields(job))
+    corrected_job = _draft_new_bill(state, job, history, context)
     new_job = _place_replacement(state, job, request, context)
     corrected_job.replaced_by.CopyFrom(job_pb.LinkedJob(job_id=new_job.job_id, number=new_job.number))
     return job.job_id

@@ -2,15 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from dispatcher.core.errors import WrongState
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import timestamp, timestamp_us
+from dispatcher.core.times import known_end_us, timestamp, timestamp_us
 from dispatcher.market.changes.follow_ups import choose_follow_up
+from dispatcher.market.changes.jobs import resume
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import take_cash
+from dispatcher.market.job_model.cash import differs_from_due, take_cash
 from dispatcher.market.job_model.stops import (
     LAST,
+    NEVER,
+    RETURN,
     close_stops,
     find_latest_attempt,
     find_unretried_stops,
@@ -18,13 +23,17 @@ from dispatcher.market.job_model.stops import (
     get_route,
     get_stop,
     is_returning,
+    with_route,
 )
 from dispatcher.market.jobs.progress import get_previous_step_us
-from dispatcher.market.jobs.reports import ARRIVED, COMPLETED, FAILED, find_courier_part
+from dispatcher.market.jobs.reports import ARRIVED, COMPLETED, FAILED
+from dispatcher.market.operations.corrections import reprice_ended_job
 from dispatcher.market.operations.decide import end_now
-from dispatcher.market.payments.tips_and_expenses import draft_cash_tip
-from dispatcher.market.shared.interventions import record_intervention
+from dispatcher.market.payments.rebilling import History, get_job_with_history, iter_interventions, rebill
+from dispatcher.market.payments.settlement import hold_unproven_fare
+from dispatcher.market.shared.interventions import get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import get_job_or_past
+from dispatcher.market.shared.late_work import find_courier_part, find_meter, is_about_bill, list_waiting_expenses
 from dispatcher.market.state.changes import forget_courier
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -34,6 +43,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.events_pb2 import StopReport
 from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.snapshot_pb2 import InterruptedJob
 
@@ -50,11 +60,17 @@ def decide_report(state: MarketState, request: InterveneRequest, context: Contex
 
 
 def prepare_acceptance(state: MarketState, request: InterveneRequest, context: Context) -> None:
-    """Draft the next step that must precede the acceptance of a late delivery report.
+    """Draft the next step that must precede the acceptance of a courier's late reports."""
+    prepare_late_work(state, *_get_waiting_reports(state, request, context), request, context)
+
+
+def prepare_late_work(
+    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
+) -> None:
+    """Draft the next step that must precede a late delivery.
 
     If the goods are being returned, replace the return by another delivery attempt. Otherwise cancel the open job.
     """
-    job, late_work = _get_waiting_reports(state, request, context)
     dropoff = get_dropoff(job)
     deliveries = [report for report in late_work.waiting if report.stop == dropoff.stop_id and report.step == COMPLETED]
     at_us = timestamp_us(deliveries[0].time) if deliveries else 0
@@ -68,7 +84,7 @@ def prepare_acceptance(state: MarketState, request: InterveneRequest, context: C
         choice = courier_pb.Progress(step=courier_pb.PROGRESS_STEP_TRY_AGAIN)
         choose_follow_up(state, job, dropoff, choice, by=lifecycle.OPERATOR, at_us=at_us, context=context)
     else:
-        end_if_delivered(state, job, late_work, request, context)
+        _end_if_delivered(state, job, late_work, request, context)
 
 
 def find_first_reporter(state: MarketState, job_id: str) -> str:
@@ -79,7 +95,7 @@ def find_first_reporter(state: MarketState, job_id: str) -> str:
 def _get_waiting_reports(
     state: MarketState, request: InterveneRequest, context: Context
 ) -> tuple[job_pb.Job, InterruptedJob]:
-    job = get_job_or_past(state, context.item_id, context.past)
+    job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
     late_work = find_courier_part(state, job, request.completion.courier_id or find_first_reporter(state, job.job_id))
     if late_work is None or not late_work.waiting:
         raise WrongState("NO_REPORT", f"no report about job {job.job_id!r} waits for a decision", job_id=job.job_id)
@@ -91,7 +107,7 @@ def _get_waiting_reports(
     return job, late_work
 
 
-def end_if_delivered(
+def _end_if_delivered(
     state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
 ) -> None:
     """Cancel an open job if a waiting report says that it was delivered, so that nobody delivers it again.
@@ -110,55 +126,157 @@ def end_if_delivered(
 def accept_reports(
     state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
 ) -> None:
-    """Accept the waiting reports: draft their cash, pay and fare, and the updated record of the job."""
-    old_reports = {report.stop: report for report in late_work.recorded}
+    """Accept the waiting reports: update the record of the job, and post their cash, pay and fare.
+
+    An operator's correction of the cash or the fare takes precedence over a report, and a report over the desk's
+    completion.
+    """
+    has_ended = job.state in lifecycle.TERMINAL
+    new_job, history = get_job_with_history(state, context) if has_ended else (copy_message(job), ())
+
+    old_reports = {report.stop: report for report in late_work.recorded if not is_about_bill(report)}
     reports = {report.stop: report for report in late_work.waiting if report.step in (COMPLETED, FAILED)}
     new_reports = {
         stop_id: report
         for stop_id, report in reports.items()
         if stop_id not in old_reports or old_reports[stop_id].step != COMPLETED
     }
-    postings = _build_remaining_postings(state, job, late_work, new_reports)
+    if has_ended:
+        new_job = _undo_call_off(new_job, new_reports)
+        _end_stops(state, new_job, late_work, new_reports)
 
-    new_job = copy_message(job)
-    if job.state in lifecycle.TERMINAL and job.stops[LAST].state != job_pb.STOP_STATE_SERVED:
-        _end_stops(new_job, late_work, new_reports)
-    for stop_id, report in reports.items():
-        booked_cash = old_reports[stop_id].cash.minor_units if stop_id in old_reports else 0
-        if booked_cash or report.cash.minor_units or report.cash.due_minor_units:
-            postings.MergeFrom(take_cash(new_job, report, booked_cash))
+    expenses = list_waiting_expenses(late_work)
+    new_job.expenses.extend(expenses)
+
+    is_delivered = new_job.outcome == job_pb.JOB_OUTCOME_DELIVERED and new_job.courier_id == late_work.courier_id
+    has_new_bill = is_delivered and _update_prices(state, job, new_job, late_work, history)
+    postings = types_pb.Postings() if is_delivered else _build_remaining_postings(state, job, late_work, new_reports)
+    for expense in expenses:
+        postings.MergeFrom(ledger.build_expense_postings(job, late_work.courier_id, expense))
     ledger.add_to_totals(new_job.money, postings)
+    postings.MergeFrom(_take_late_cash(new_job, reports, old_reports, history))
 
     kind = transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT
-    record_intervention(
-        context,
-        kind,
-        request,
-        postings,
-        job_ids=[job.job_id],
-        client_id=job.client_id,
-        courier_id=late_work.courier_id,
-    )
+    record_intervention(context, kind, request, postings, **get_job_fields(job) | {"courier_id": late_work.courier_id})
+    acted = context.events[LAST].operator_acted
+    acted.work_time.CopyFrom(timestamp(known_end_us(job) if has_ended else context.now_us))
 
-    # List the arrivals first, because the cash of a stop is read from its last report.
+    # List the steps that end a stop last, because the cash of a stop is read from its last report.
     arrivals = [report for report in late_work.waiting if report.step == ARRIVED and report.stop not in old_reports]
-    body = events_pb.LostJobCompleted(
-        job=new_job, courier_id=late_work.courier_id, reports=[*arrivals, *reports.values()]
+    accepted = [*arrivals, *filter(is_about_bill, late_work.waiting), *reports.values()]
+    event = context.add(
+        lost_job_completed=events_pb.LostJobCompleted(job=new_job, courier_id=late_work.courier_id, reports=accepted)
     )
-    event = context.add(lost_job_completed=body)
-    event.lost_job_completed.job.sequence = event.sequence
+    body = event.lost_job_completed
+    body.job.sequence = event.sequence
 
-    last_report = reports.get(job.stops[LAST].stop_id)
-    if last_report and new_job.state == lifecycle.COMPLETED and new_job.courier_id == late_work.courier_id:
-        draft_cash_tip(new_job, last_report.cash.tip_minor_units, new_job.fare.total.minor_units, context)
+    if has_ended:
+        history = [*reversed(context.events), *history]
+        acted.postings.MergeFrom(rebill(state, body.job, history, only_cash=not has_new_bill))
+    body.cash_differences.extend(_find_cash_differences(state, body, late_work, context.now_us))
+    if has_new_bill:
+        hold_unproven_fare(state, body.job, acted.postings, context)
+
+
+def _update_prices(
+    state: MarketState, job: job_pb.Job, new_job: job_pb.Job, late_work: InterruptedJob, history: History
+) -> bool:
+    """Give ``new_job`` the prices that its courier's reports lead to, in place. Return whether it needs a new bill.
+
+    It needs none if an operator has corrected its fare, or if the courier has completed it at this fare in time.
+    """
+    meter = find_meter(late_work)
+    is_own_end = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+    last_id = new_job.stops[LAST].stop_id
+    ends = [report for report in late_work.waiting if (report.stop, report.step) == (last_id, COMPLETED)]
+    if ends and not is_own_end:
+        _count_expenses_at_door(new_job, history)
+
+    is_corrected = any(iter_interventions(history, transparency_pb.INTERVENTION_KIND_CORRECT_FARE))
+    if is_corrected or (is_own_end and meter in (None, job.fare.total.minor_units)):
+        return False
+
+    end_us = timestamp_us(new_job.end_time)
+    if job.state == lifecycle.COMPLETED:  # the desk has guessed the time, or the courier has reported it before
+        end_us = min(timestamp_us(ends[LAST].time), end_us) if ends and not is_own_end else 0
+    reprice_ended_job(state, new_job, meter, types_pb.REASON_CODE_METER, end_us)
+    return True
+
+
+def _count_expenses_at_door(job: job_pb.Job, history: History) -> None:
+    """Mark the expenses that the courier sent before their report of the last stop as due there, in place."""
+    reports_us = (
+        timestamp_us(event.time)
+        for event in history
+        if any(report.step == COMPLETED for report in event.work_reported_late.reports)
+    )
+    report_us = next(reports_us, NEVER)
+
+    for expense in job.expenses:
+        if timestamp_us(expense.add_time) <= report_us:
+            expense.after_end = False
+
+
+def _take_late_cash(
+    job: job_pb.Job, reports: dict[int, StopReport], old_reports: dict[int, StopReport], history: History
+) -> types_pb.Postings:
+    """Replace the cash of the reported stops, in place, and return the postings. A door's cash is booked once."""
+    dropoff = get_dropoff(job)
+    corrections = iter_interventions(history, transparency_pb.INTERVENTION_KIND_CORRECT_CASH)
+    corrected_stops = [get_stop(job, correction.stop_id or dropoff.stop_id) for correction in corrections]
+    corrected_ids = {find_latest_attempt(job, stop).stop_id for stop in corrected_stops}
+
+    postings = types_pb.Postings()
+    for stop_id, report in reports.items():
+        if stop_id in corrected_ids:
+            report.cash.minor_units = get_stop(job, stop_id).cash_taken.minor_units
+            continue
+
+        # Nothing is due at a return, so any cash there is this door's, from a completion that named no stop.
+        if stop_id == dropoff.stop_id and report.step == COMPLETED and report.courier_id == job.courier_id:
+            for stop in job.stops:
+                if stop.purpose == RETURN and stop.cash_taken.minor_units:
+                    no_cash = StopReport(courier_id=report.courier_id, stop=stop.stop_id)
+                    postings.MergeFrom(take_cash(job, no_cash, stop.cash_taken.minor_units))
+
+        booked_cash = old_reports[stop_id].cash.minor_units if stop_id in old_reports else 0
+        if booked_cash or report.cash.minor_units or report.cash.due_minor_units:
+            postings.MergeFrom(take_cash(job, report, booked_cash))
+    return postings
+
+
+def _find_cash_differences(
+    state: MarketState, body: events_pb.LostJobCompleted, late_work: InterruptedJob, now_us: int
+) -> Iterator[StopReport]:
+    """Yield the reported or listed stops whose cash differs from the bill.
+
+    Also yield a drop-off that the driver has moved without a taximeter amount, because only an operator can price it.
+    """
+    job = body.job
+    steps = {report.stop: report.step for report in body.reports}
+    is_unpriced = find_meter(late_work) is None and any(report.ends_here for report in body.reports)
+
+    for stop in job.stops:
+        listed = state.cash_differences.get((job.job_id, stop.stop_id))
+        ends_here = is_unpriced and stop.stop_id == job.stops[LAST].stop_id
+        if ends_here or (differs_from_due(stop.cash_taken) and (listed or stop.stop_id in steps)):
+            yield StopReport(
+                courier_id=body.courier_id if listed is None else listed.report.courier_id,
+                stop=stop.stop_id,
+                step=FAILED if stop.state == job_pb.STOP_STATE_FAILED else COMPLETED,
+                cash=stop.cash_taken,
+                time=timestamp(now_us),
+                ends_here=ends_here,
+            )
 
 
 def _build_remaining_postings(
-    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int, events_pb.StopReport]
+    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int, StopReport]
 ) -> types_pb.Postings:
     """Return the pay up to the last reported stop and the fare up to the last served one, less what is posted or held.
 
-    An open job charges its client and pays its present courier when it ends.
+    This is for work that does not complete the job. An open job charges its client and pays its present courier when
+    it ends.
     """
     route = get_route(job)
     has_ended = job.state in lifecycle.TERMINAL
@@ -180,14 +298,33 @@ def _build_remaining_postings(
         if review.job_id == job.job_id:
             fare -= sum(line.minor_units for line in review.held_charges if line.kind != ledger.EXPENSE)
 
+    if state.is_hourly(late_work.courier_id):
+        pay = 0
     paid_amount = min(late_work.paid_minor_units, pay)
     return ledger.build_late_work_postings(
         job, late_work.courier_id, pay, paid_amount, max(fare, 0), state.policy.tax_basis_points
     )
 
 
-def _end_stops(job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int, events_pb.StopReport]) -> None:
+def _undo_call_off(job: job_pb.Job, new_reports: dict[int, StopReport]) -> job_pb.Job:
+    """Return a job without its return and with its former fare, if the reports deliver all that was called off."""
+    if not (job.follow_up.called_off_by and is_returning(job)):
+        return job
+
+    route = get_route(job)[:LAST]
+    delivered_ids = {stop_id for stop_id, report in new_reports.items() if report.step == COMPLETED}
+    if any(stop.stop_id not in delivered_ids for stop in (route[LAST], *find_unretried_stops(route))):
+        return job
+    return with_route(resume(job), route)
+
+
+def _end_stops(
+    state: MarketState, job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int, StopReport]
+) -> None:
     """Record the reported stops of a job that ended early, in place. The last one completes the job."""
+    if job.stops[LAST].state == job_pb.STOP_STATE_SERVED:
+        return
+
     for stop in get_route(job):
         report = new_reports.get(stop.stop_id)
         if report is not None and stop.state != job_pb.STOP_STATE_SERVED:
@@ -203,12 +340,14 @@ def _end_stops(job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int
     if job.stops[LAST].state != job_pb.STOP_STATE_SERVED:
         return
 
-    if job.courier_id != late_work.courier_id:
+    if job.courier_id != late_work.courier_id or not job.HasField("assign_time"):
         forget_courier(job)
         job.courier_id = late_work.courier_id
         job.offer_id = ""
         job.assign_time.CopyFrom(late_work.assign_time)
         job.pay.CopyFrom(late_work.pay)
+        job.pickup_distance_metres = late_work.pickup_distance_metres
+        job.paid_by_hour = state.is_hourly(late_work.courier_id)
 
     job.state = lifecycle.FAILED if is_returning(job) else lifecycle.COMPLETED
     job.ended_by = lifecycle.OPERATOR

@@ -5,7 +5,9 @@ from __future__ import annotations
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.formatting import format_moment
 from dispatcher.core.messages import copy_message
+from dispatcher.core.money import format_money
 from dispatcher.core.times import STEPS, duration_us, timestamp, timestamp_us
+from dispatcher.market.changes.final_fares import check_taximeter
 from dispatcher.market.changes.follow_ups import choose_follow_up
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import (
@@ -28,20 +30,23 @@ from dispatcher.market.jobs.reports import (
     GIVING_UP,
     adds_information,
     build_stop_report,
-    find_courier_part,
+    name_former_stop,
     prepend_skipped_reports,
 )
 from dispatcher.market.jobs.resumption import can_return, return_job
-from dispatcher.market.operations.late_reports import accept_reports, end_if_delivered, find_first_reporter
+from dispatcher.market.operations.late_reports import accept_reports, find_first_reporter, prepare_late_work
 from dispatcher.market.shared.interventions import check_reason, get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import check_at_most, get_job_or_past
+from dispatcher.market.shared.late_work import find_courier_part, find_meter, view_as_reported
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
+from dispatcher.money.prices import METER, set_final_fare
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
 from gig.v1.operations_service_pb2 import Completion, InterveneRequest
 from gig.v1.snapshot_pb2 import InterruptedJob
 
@@ -51,16 +56,20 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     """Draft a step as if the courier had reported it. The operator vouches for it, so it needs no code or proof."""
     completion = request.completion
     step = request.completion.step or COMPLETED
-    job = get_job_or_past(state, context.item_id, context.past)
+    job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
     position = context.live.seen(job.courier_id)
     completes_job = step == COMPLETED and completion.stop in (0, job.stops[LAST].stop_id)
 
-    if late_work := _add_late_step(state, job, request, context.now_us):
+    if late_work := _add_late_step(state, job, request, context):
         accept_reports(state, job, late_work, request, context)
         return job.job_id
 
     _check_held(job, completion.courier_id)
     progress = _build_progress(request)
+    if completion.HasField("meter_minor_units"):
+        _check_meter(state, job, completion, find_courier_part(state, job, job.courier_id))
+        job = copy_message(job)
+        set_final_fare(job, completion.meter_minor_units)
     report = read_report(state, job, progress, "completion")
     if step == FAILED and job.state != lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is not picked up: record the pickup first, or unassign or cancel the job"
@@ -82,6 +91,9 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
         step=None if fails_one_stop else step,
         has_new_place=completion.HasField("place"),
     )
+
+    if completion.HasField("meter_minor_units"):
+        context.add(stop_changed=events_pb.StopChanged(job=job, plan=state.couriers[job.courier_id].plan))
 
     is_timed = completion.HasField("occurred_time")
     job = draft_reported_cash(state, job, report, at_us, context, "completion", is_timed=is_timed)
@@ -107,9 +119,9 @@ def prepare_completion(state: MarketState, request: InterveneRequest, context: C
     because their phone was silent, give it back to them, as their own report would.
     """
     completion = request.completion
-    job = get_job_or_past(state, context.item_id, context.past)
-    if late_work := _add_late_step(state, job, request, context.now_us):
-        end_if_delivered(state, job, late_work, request, context)
+    job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
+    if late_work := _add_late_step(state, job, request, context):
+        prepare_late_work(state, job, late_work, request, context)
         return
 
     interrupted = next((row for row in reversed(state.interrupted.values()) if row.job_id == context.item_id), None)
@@ -132,6 +144,7 @@ def _build_progress(request: InterveneRequest) -> courier_pb.Progress:
     return courier_pb.Progress(
         step=completion.step or COMPLETED,
         stop=completion.stop,
+        occurred_time=completion.occurred_time if completion.HasField("occurred_time") else None,
         nobody_there=completion.nobody_there,
         goods_left=completion.step == FAILED and not (completion.stop or completion.nobody_there),
         place=completion.place if completion.HasField("place") else None,
@@ -142,31 +155,72 @@ def _build_progress(request: InterveneRequest) -> courier_pb.Progress:
 
 
 def _add_late_step(
-    state: MarketState, job: job_pb.Job, request: InterveneRequest, now_us: int
+    state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context
 ) -> InterruptedJob | None:
     """Treat the step as a late report if it ends a stop that the courier no longer holds.
 
     Returns:
         A copy of the courier's record of the job, with the step among its waiting reports. None for any other step.
+
+    Raises:
+        WrongState: The courier has reported another amount, which takes precedence.
     """
     completion = request.completion
-    progress = _build_progress(request)
+    now_us = context.now_us
+    progress = name_former_stop(job, _build_progress(request), context)
     holder_id = job.courier_id if job.HasField("assign_time") else ""
     courier_id = completion.courier_id or holder_id or find_first_reporter(state, job.job_id)
     late_work = find_courier_part(state, job, courier_id)
     if late_work is None:
         return None
 
-    report = build_stop_report(state, job, late_work.courier_id, progress, now_us, "completion")
-    is_open = late_work.courier_id == holder_id and get_stop(job, report.stop).state == job_pb.STOP_STATE_OPEN
+    report = build_stop_report(state, job, courier_id, progress, now_us, "completion")
+    is_open = courier_id == holder_id and get_stop(job, report.stop).state == job_pb.STOP_STATE_OPEN
     if is_open or report.step not in (COMPLETED, FAILED) or not adds_information(late_work.recorded, report, progress):
         return None
 
+    if completion.HasField("meter_minor_units"):
+        _check_meter(state, job, completion, late_work)
+        meter = completion.meter_minor_units
+        late_work.waiting.add(courier_id=courier_id, stop=report.stop, time=report.time, meter_minor_units=meter)
+
     if adds_information(late_work.waiting, report, progress):
+        _check_not_reported(job, late_work, report.stop)
         at_us = _validate_step_time(state, completion, timestamp_us(late_work.assign_time), now_us)
-        report.time.CopyFrom(timestamp(at_us))
+        report = build_stop_report(state, view_as_reported(job, late_work), courier_id, progress, at_us, "completion")
         late_work.waiting.extend(prepend_skipped_reports(job, late_work, report))
     return late_work
+
+
+def _check_not_reported(job: job_pb.Job, work: InterruptedJob, stop_id: int) -> None:
+    """Raise WrongState if the courier's own report has completed a stop of an ended job."""
+    is_own_end = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+    # Only late reports name their courier here. The others are derived from the job's stops.
+    late_steps = [(report.stop, report.step) for report in (*work.recorded, *work.waiting) if report.courier_id]
+    is_reported = (is_own_end and job.courier_id == work.courier_id) or (stop_id, COMPLETED) in late_steps
+    if is_reported and job.state in lifecycle.TERMINAL:
+        text = "the courier has reported another amount of cash: accept any waiting report, and then correct the cash"
+        raise WrongState("COURIER_REPORTED", text, job_id=job.job_id)
+
+
+def _check_meter(state: MarketState, job: job_pb.Job, completion: Completion, work: InterruptedJob | None) -> None:
+    """Raise a DispatchError unless the step completes a metered ride whose driver has entered no other amount."""
+    field = "completion.meter_minor_units"
+    ends_job = completion.step in (0, COMPLETED) and completion.stop in (0, job.stops[LAST].stop_id)
+    if job.kind != types_pb.JOB_KIND_RIDE or not ends_job:
+        raise InvalidField(field, "is possible only with the step that completes a ride", "STOP_STEP")
+    check_taximeter(state, job)
+
+    known_meter = None if work is None else find_meter(work)
+    is_metered = any(line.kind == METER for line in job.fare.lines)
+    is_confirmed = job.change.by_driver and not job.HasField("end_here_minor_units")  # the meter showed the estimate
+    if known_meter is None and (is_metered or is_confirmed or job.state == lifecycle.COMPLETED):
+        known_meter = job.fare.total.minor_units
+
+    if known_meter not in (None, completion.meter_minor_units):
+        amount = format_money(known_meter or 0, job.fare.total.currency_code)
+        text = f"differs from the final fare of {amount}: leave it out, and correct the fare afterwards"
+        raise InvalidField(field, text, "METER_REPORTED")
 
 
 def _check_held(job: job_pb.Job, courier_id: str) -> None:

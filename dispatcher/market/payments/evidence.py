@@ -113,6 +113,11 @@ class JobTrail:
         time = self._assess_time(is_abandoned=is_abandoned)
         return Finding(drive.share * time.share, drive.facts + time.facts)
 
+    def has_reached_last_stop(self) -> bool:
+        """Return whether positions show the whole trip. They cannot show a very short one."""
+        trip_m = self._legs_m(self._last_stop)
+        return trip_m > 0 and trip_m - self._driven_m(self._last_stop) < 1
+
     def is_next_door(self) -> bool:
         """Return whether the trip is too short to verify, the courier was at the stop, and the time was ordinary."""
         is_short = self.job.trip_distance_metres <= 2 * MIN_LEG_M and not self._legs_m(self._last_stop)

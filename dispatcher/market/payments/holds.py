@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from dispatcher.core import commands, money
+from dispatcher.core.messages import copy_message
 from dispatcher.market.shared.job_checks import get_job_or_past
 from dispatcher.market.shared.plausibility import draft_flag
 from dispatcher.market.shared.review_procedure import open_review
@@ -55,6 +56,22 @@ def draft_hold(state: MarketState, hold: Hold, postings: types_pb.Postings, now_
     flag_body.review_id = open_review(state, drafts, now_us, review).review_id
 
 
+def drop_superseded_lines(review: transparency_pb.Review, job: job_pb.Job) -> None:
+    """Remove the held lines that a corrected bill of the job has replaced, in place.
+
+    Expenses are not part of a bill, unless the delivery is taken back. Neither is the pay of an earlier courier.
+    """
+    if review.decision_id not in job.superseded_hold_ids:
+        return
+
+    keeps_expenses = job.outcome != job_pb.JOB_OUTCOME_TAKEN_BACK
+    is_billed_courier = review.subject_id == job.courier_id
+    for lines in (review.held_charges, review.held_pay) if is_billed_courier else (review.held_charges,):
+        expenses = [copy_message(line) for line in lines if keeps_expenses and line.kind == ledger.EXPENSE]
+        del lines[:]
+        lines.extend(expenses)
+
+
 def fill_release(state: MarketState, event: events_pb.Event, past: commands.PastJob | None) -> None:
     """Release or refuse the held money of a decided review, in the postings and the job of its event."""
     body = event.review_decided
@@ -63,6 +80,7 @@ def fill_release(state: MarketState, event: events_pb.Event, past: commands.Past
     if review.job_id:
         body.job.CopyFrom(get_job_or_past(state, review.job_id, past))
         body.job.sequence = event.sequence
+        drop_superseded_lines(review, body.job)
     if body.job.HasField("replaced_by"):  # taking back the delivery has reversed the hold too
         return
 

@@ -93,8 +93,10 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
                 body.odometer.CopyFrom(get_odometer(body.courier_id).reading)
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
                 if body.occurred.by_operator:  # an operator who records the end vouches for the whole trip
-                    bill = _Bill.from_event(state.jobs[body.job_id], body)
-                    _check_final_fare(bill, state.jobs[body.job_id], Finding(1.0), cash_fare)
+                    metered_jobs = (other.stop_changed.job for other in events if other.HasField("stop_changed"))
+                    job = next(metered_jobs, state.jobs[body.job_id])
+                    bill = _Bill.from_event(job, body)
+                    _check_final_fare(bill, job, Finding(1.0), cash_fare)
                     hold = bill.hold
                 else:
                     odometer = get_odometer(body.courier_id)
@@ -116,6 +118,22 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 
 
 # --- Jobs
+
+
+def hold_unproven_fare(state: MarketState, job: job_pb.Job, postings: types_pb.Postings, drafts: Drafts) -> None:
+    """Check the taximeter's amount of a ride that was billed again, as if an operator had completed it.
+
+    Held money is reversed in the ``postings`` and in the job's totals, in place.
+    """
+    pay_lines = [] if job.paid_by_hour else list(map(copy_message, job.pay.lines))
+    bill = _Bill(pay_lines, list(map(copy_message, job.fare.lines)), Hold(job.courier_id, job))
+    _check_final_fare(bill, job, Finding(1.0), cash_fare=0)
+
+    if state.phones is not None and bill.hold.charges:
+        held = types_pb.Postings()
+        draft_hold(state, bill.hold, held, drafts.now_us, drafts)
+        ledger.record(job.money, held)
+        postings.MergeFrom(held)
 
 
 def _deduct_advances(state: MarketState, drafts: Drafts) -> None:
@@ -154,6 +172,10 @@ class _Bill:
         if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
             charges = [copy_message(line) for line in (*job.fare.lines, body.fare_waiting)]
         return cls(ledger.to_price_lines(body.postings, ledger.COURIER), charges, Hold(job.courier_id, job))
+
+    def compute_platform_pay(self, vouched_pay: int) -> int:
+        """Return the part of the pay that neither the client's charges nor an operator's word cover."""
+        return max(_sum_lines(self.pay) - max(_sum_lines(self.charges), vouched_pay), 0)
 
     def withhold(self, pay: int, charge: int, kind: types_pb.PriceLineKind.ValueType | None = None) -> bool:
         """Hold up to these amounts of the lines of a kind, or of all lines. Return whether anything was held."""
@@ -213,10 +235,15 @@ def _settle_job(
     """Return what to hold of a job that ends. ``cash_fare``: what the client has paid in cash with the last report.
 
     The platform's own money is what the courier gets beyond the client's charge. Unless an operator ends the job, it
-    is paid for the supported share of the job, and only as far as the odometer justifies it.
+    is paid for the supported share of the job, and only as far as the odometer justifies it. An operator who calls a
+    delivery off vouches for its fare and its agreed pay, but not for the time that the return takes.
     """
     job = state.jobs[body.job_id]
-    by_operator |= job.follow_up.called_off_by == job_pb.ACTOR_OPERATOR
+    is_called_off = job.follow_up.called_off_by == job_pb.ACTOR_OPERATOR
+    vouched_pay = job.pay.total.minor_units if is_called_off else 0
+    if by_operator:
+        vouched_pay = MAX_SUM
+
     if isinstance(body, events_pb.JobFailed) and body.HasField("pay"):  # dropped follow-ups need no evidence
         job = with_route(job, get_route(job)[: count_passed_stops(job)])
         count_follow_up(job.follow_up, job, body.fare, body.pay)
@@ -235,13 +262,14 @@ def _settle_job(
         _check_fee(bill, trail, body, at_us, by_operator=by_operator)
     else:
         _check_waiting(state, trail, body, LAST, at_us)
-        _check_fare(bill, trail, finding, body, at_us, by_operator=by_operator)
+        _check_fare(bill, trail, finding, body, at_us, by_operator=by_operator or is_called_off)
 
     # Compute this after holding charges, because the platform funds the pay that a held charge would have covered.
-    from_platform = 0 if by_operator else _sum_lines(bill.pay) - _sum_lines(bill.charges)
-    bill.withhold(ceil(from_platform * (1 - finding.share)), 0)
+    bill.withhold(ceil(bill.compute_platform_pay(vouched_pay) * (1 - finding.share)), 0)
 
-    expenses = ledger.build_expense_lines(extract_courier_part(job).expenses) if holds_expenses(body) else []
+    # An expense with ``after_end`` is from a late report, which an operator has accepted.
+    own_expenses = (expense for expense in extract_courier_part(job).expenses if not expense.after_end)
+    expenses = ledger.build_expense_lines(own_expenses) if holds_expenses(body) else []
     bill.hold.pay += expenses
     bill.hold.charges += expenses
     bill.hold.facts += finding.facts
@@ -253,8 +281,7 @@ def _settle_job(
         bill = _Bill.from_event(job, body)  # hold nothing
 
     _check_final_fare(bill, job, finding, cash_fare)
-    if not by_operator:
-        _check_odometer(bill, odometer, job)
+    _check_odometer(bill, odometer, job, vouched_pay)
     body.odometer.CopyFrom(odometer.reading)
     return bill.hold
 
@@ -294,10 +321,10 @@ def _check_final_fare(bill: _Bill, job: job_pb.Job, finding: Finding, cash_fare:
         _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_METER, 0)
 
 
-def _check_odometer(bill: _Bill, odometer: Odometer, job: job_pb.Job) -> None:
+def _check_odometer(bill: _Bill, odometer: Odometer, job: job_pb.Job, vouched_pay: int) -> None:
     """Hold platform-funded pay that the odometer does not justify."""
-    from_platform = _sum_lines(bill.pay) - _sum_lines(bill.charges)
-    if from_platform <= 0:
+    from_platform = bill.compute_platform_pay(vouched_pay)
+    if not from_platform:
         return
 
     shortfall = from_platform - odometer.draw(job, from_platform)

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from dispatcher.core import money
-from dispatcher.core.errors import InvalidField, NotYours, WrongState
+from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.formatting import format_choice, format_duration
 from dispatcher.core.times import SECOND, duration_us, known_end_us, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import compute_unpaid
 from dispatcher.market.job_model.stops import LAST
 from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_job
+from dispatcher.market.shared.late_work import draft_late_reports, find_courier_part, list_waiting_expenses
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger
 from dispatcher.money.tariffs import MAX_JOB_AMOUNT
+from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 
@@ -92,47 +96,66 @@ MAX_EXPENSES = 10
 
 @decides(AddExpenseRequest)
 def add_expense(state: MarketState, request: AddExpenseRequest, context: Context) -> str:
-    """Add an expense to a job that the courier has picked up, within the limits of the policy that priced it."""
-    job = _get_expense_job(state, request, context)
-    name = format_choice(job_pb.ExpenseKind, request.kind)
+    """Add an expense to a job that the courier has picked up, within the limits of the policy that priced it.
+
+    If the job has left the courier without their own report, and it is too late to add one, it waits for an operator.
+    """
+    expense = job_pb.Expense(kind=request.kind, minor_units=request.minor_units, add_time=timestamp(context.now_us))
+    job = get_job_or_past(state, request.job_id, context.past)
+    try:
+        _check_expense_time(state, job, request, context.now_us)
+    except (NotFound, NotYours, WrongState):
+        work = find_courier_part(state, job, request.courier_id)
+        is_own_end = job.courier_id == request.courier_id and job.ended_by == lifecycle.COURIER
+        if work is None or is_own_end or job.job_id in state.couriers[request.courier_id].job_ids:
+            raise
+
+        _check_expense_limits(state, job, expense, list_waiting_expenses(work))
+        expense.after_end = True
+        report = events_pb.StopReport(courier_id=request.courier_id, time=expense.add_time, expense=expense)
+        draft_late_reports(job, work, [report], "", context)
+        return job.job_id
+
+    _check_expense_limits(state, job, expense)
+    expense.after_end = job.state in lifecycle.TERMINAL
+    postings = ledger.build_expense_postings(job, job.courier_id, expense)
+    body = events_pb.ExpenseAdded(job_id=job.job_id, courier_id=job.courier_id, expense=expense, postings=postings)
+    event = context.add(expense_added=body)
+    event.expense_added.decision_id = context.new_id("expense", event)
+    return job.job_id
+
+
+def _check_expense_limits(
+    state: MarketState, job: job_pb.Job, expense: job_pb.Expense, waiting: Sequence[job_pb.Expense] = ()
+) -> None:
+    """Raise a DispatchError if the policy has no refund for an expense besides the job's and the ``waiting`` ones."""
+    others = [*job.expenses, *waiting]
+    name = format_choice(job_pb.ExpenseKind, expense.kind)
     limits = {row.kind: row.most_minor_units for row in state.get_job_policy(job).expenses}
-    if request.kind not in limits:
+    if expense.kind not in limits:
         raise WrongState("EXPENSE_KIND", f"the policy of this job has no refund for: {name}", job_id=job.job_id)
-    if len(job.expenses) >= MAX_EXPENSES:
+    if len(others) >= MAX_EXPENSES:
         raise WrongState("EXPENSES_FULL", f"a job can have at most {MAX_EXPENSES} expenses", job_id=job.job_id)
 
-    spent = sum(expense.minor_units for expense in job.expenses if expense.kind == request.kind)
-    if spent + request.minor_units > limits[request.kind]:
+    spent = sum(other.minor_units for other in others if other.kind == expense.kind)
+    if spent + expense.minor_units > limits[expense.kind]:
         currency = job.fare.total.currency_code
-        limit = money.format_money(limits[request.kind], currency)
+        limit = money.format_money(limits[expense.kind], currency)
         spent_text = money.format_money(spent, currency)
         text = f"is too high: a job can have at most {limit} for {name}, and this one has {spent_text} already"
         raise InvalidField("minor_units", text, "EXPENSE_TOO_HIGH")
 
-    event = context.add()
-    body = event.expense_added
-    body.decision_id = context.new_id("expense", event)
-    body.job_id = job.job_id
-    body.courier_id = job.courier_id
-    body.expense.kind = request.kind
-    body.expense.minor_units = request.minor_units
-    body.expense.after_end = job.state in lifecycle.TERMINAL
-    body.expense.add_time.CopyFrom(timestamp(context.now_us))
-    body.postings.CopyFrom(ledger.build_expense_postings(job, request.minor_units, request.kind))
-    return job.job_id
 
-
-def _get_expense_job(state: MarketState, request: AddExpenseRequest, context: Context) -> job_pb.Job:
-    """Return a job that the courier has aboard, or has ended a short time ago. Raise a DispatchError for others."""
-    job = get_job_or_past(state, request.job_id, context.past)
+def _check_expense_time(state: MarketState, job: job_pb.Job, request: AddExpenseRequest, now_us: int) -> None:
+    """Raise a DispatchError unless the courier has the job aboard, or has ended it a short time ago."""
     if job.courier_id != request.courier_id or job.state not in (lifecycle.COMPLETED, lifecycle.FAILED):
-        return get_picked_up_job(state, request.job_id, request.courier_id, "an expense")
+        get_picked_up_job(state, request.job_id, request.courier_id, "an expense")
+        return
 
     window_us = min(EXPENSE_WINDOW_US, duration_us(state.get_job_policy(job).jobs.memory))
-    if context.now_us >= known_end_us(job) + window_us or job.job_id not in state.jobs:
+    if now_us >= known_end_us(job) + window_us or job.job_id not in state.jobs:
         text = (
             f"job {job.job_id!r} has ended, and you can add expenses only for {format_duration(window_us)} after that: "
             "ask an operator to adjust your pay"
         )
         raise WrongState("JOB_ENDED", text, job_id=job.job_id, state=lifecycle.state_name(job.state))
-    return job

@@ -51,9 +51,6 @@ def drop_job_pay(state: MarketState, events: Sequence[events_pb.Event]) -> None:
                 | events_pb.JobReleased()
             ) if state.is_hourly(body.courier_id) and not _keeps_job_pay(state, body.job_id, body.courier_id):
                 _leave_to_platform(body.postings)
-            case events_pb.OperatorActed() if state.is_hourly(body.intervention.courier_id):
-                if body.intervention.kind == transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT:
-                    _leave_to_platform(body.postings)
 
 
 def _keeps_job_pay(state: MarketState, job_id: str, courier_id: str) -> bool:

@@ -84,13 +84,15 @@ def get_picked_up_job(state: MarketState, job_id: str, courier_id: str, addition
     return job
 
 
-def get_job_or_past(state: MarketState, job_id: str, past: commands.PastJob | None) -> job_pb.Job:
+def get_job_or_past(
+    state: MarketState, job_id: str, past: commands.PastJob | None, *, needs_events: bool = False
+) -> job_pb.Job:
     """Return a job from memory, or else the ``past`` job that was read from the database. Raise NotInMemory."""
     job = state.jobs.get(job_id)
     if job is not None:
         return job
     if past is None:
-        raise NotInMemory(job_id)
+        raise NotInMemory(job_id, needs_events=needs_events)
     return past.job
 
 

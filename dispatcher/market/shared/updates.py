@@ -6,7 +6,7 @@ from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration, duration_us, occurred_time, occurred_us, timestamp, timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import compute_kept_us
-from dispatcher.market.job_model.stops import FIRST, close_stops, open_stops
+from dispatcher.market.job_model.stops import DROPOFF, FIRST, NEVER, close_stops, open_stops
 from dispatcher.market.shared import reservations
 from dispatcher.market.shared.queue_rules import start_return_time
 from dispatcher.market.state.changes import drop_change
@@ -153,11 +153,12 @@ def note_setback(
     *,
     nobody_there: bool = False,
     has_goods: bool = False,
+    is_failed_ride: bool = False,
 ) -> None:
     """Remember for operators that a courier has handed a job back, or has found nobody at one of its stops.
 
-    ``has_goods``: they could not deliver goods that they had picked up. A setback without a courier is a booking
-    that has expired.
+    ``has_goods``: they could not deliver goods that they had picked up. ``is_failed_ride``: they broke a ride off
+    at the platform's cost. A setback without a courier is a booking that has expired.
     """
     state.setbacks.pop(job_id, None)
     state.setbacks[job_id] = events_pb.StopReported(
@@ -165,7 +166,8 @@ def note_setback(
         courier_id=courier_id,
         reason=reason,
         nobody_there=nobody_there,
-        step=courier_pb.PROGRESS_STEP_FAILED if has_goods else None,
+        step=courier_pb.PROGRESS_STEP_FAILED if has_goods or is_failed_ride else None,
+        purpose=DROPOFF if is_failed_ride else None,
         occurred=events_pb.Occurred(time=timestamp(state.time_us)),
     )
 
@@ -295,15 +297,20 @@ def build_stop_reports(job: job_pb.Job) -> list[events_pb.StopReport]:
     ]
 
 
-def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings) -> None:
-    """Add postings to a courier's earnings in the shift and in the open pay period."""
+def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings, work_us: int = NEVER) -> None:
+    """Add postings to a courier's earnings in the shift and in the open pay period.
+
+    Pay for earlier work, at the market time ``work_us``, counts only for a shift or period that had begun by then.
+    """
     courier = state.couriers[courier_id]
     amount = sum_earnings_with_held(postings, courier_id)
-    courier.shift_pay_minor_units = saturate(courier.shift_pay_minor_units + amount)
+    if work_us >= timestamp_us(courier.online_time):
+        courier.shift_pay_minor_units = saturate(courier.shift_pay_minor_units + amount)
+        state.columns.shift_pay[state.courier_index[courier_id]] = courier.shift_pay_minor_units
 
     clock = state.clocks[courier_id]
-    clock.earned = saturate(clock.earned + amount)
-    state.columns.shift_pay[state.courier_index[courier_id]] = courier.shift_pay_minor_units
+    if work_us >= clock.period_start_us:
+        clock.earned = saturate(clock.earned + amount)
 
 
 def open_period(state: MarketState, courier_id: str) -> None:

@@ -409,6 +409,7 @@ def complete(
     place: OtherPlace = "",
     label: Label = "",
     cash: Annotated[str | None, typer.Option(help="The cash that the courier took. Default: the amount due.")] = None,
+    meter: Annotated[str | None, typer.Option(help="The amount on the taximeter. Default: the estimate.")] = None,
     done_by: DoneBy = "",
 ) -> None:
     """Complete jobs or a stop for their couriers, or record another step. No code or proof is needed."""
@@ -420,7 +421,9 @@ def complete(
         place=parse_place(place, "--place", label) if place else None,
     )
     if cash is not None:
-        completion.cash_minor_units = _parse_cash(batch, cash)
+        completion.cash_minor_units = _parse_amount_or_zero(batch, cash, "--cash")
+    if meter is not None:
+        completion.meter_minor_units = _parse_amount_or_zero(batch, meter, "--meter")
     if at is not None:
         with batch.server.client() as caller:
             set_time(completion.occurred_time, finding.to_timestamp_us(at, caller.time_zone()))
@@ -458,13 +461,23 @@ def correct_cash(
     stop: Annotated[int, typer.Option(min=0, max=DROPOFF_ID, help="Id of the stop.", show_default="the drop-off")] = 0,
 ) -> None:
     """Correct the cash of ended jobs. The ledger gets the difference."""
-    correction = {"cash_minor_units": _parse_cash(batch, cash), "stop": stop}
+    correction = {"cash_minor_units": _parse_amount_or_zero(batch, cash, "--cash"), "stop": stop}
     batch.intervene(transparency_pb.INTERVENTION_KIND_CORRECT_CASH, correction=correction)
 
 
-def _parse_cash(batch: Batch, cash: str) -> int:
-    """Return the option --cash in minor units. Unlike other amounts, it can be 0."""
-    return batch.parse_amount(cash, "--cash") if cash.strip("0.") else 0
+@job_app.command()
+@for_jobs
+def correct_fare(
+    batch: Batch, fare: Annotated[str, typer.Option(help="The final fare, without expenses and tips, such as 9.00.")]
+) -> None:
+    """Correct the fare of completed rides. The pay follows in proportion, and the ledger gets the difference."""
+    correction = {"fare_minor_units": _parse_amount_or_zero(batch, fare, "--fare")}
+    batch.intervene(transparency_pb.INTERVENTION_KIND_CORRECT_FARE, correction=correction)
+
+
+def _parse_amount_or_zero(batch: Batch, text: str, option: str) -> int:
+    """Return an option's amount in minor units. Unlike other amounts, it can be 0."""
+    return batch.parse_amount(text, option) if text.strip("0.") else 0
 
 
 @job_app.command()

@@ -19,7 +19,7 @@ import {
   typedTime,
 } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
-import { AMOUNT, market, minorUnitsOf } from "/assets/shared/money.js";
+import { AMOUNT, market, minorUnits, minorUnitsOf, sum } from "/assets/shared/money.js";
 import { dropoffOf, isOpen, missedStops, returnSentence, routeOf, stopName } from "/assets/shared/stops.js";
 
 /** @import { About } from "/assets/desk/actions.js" */
@@ -335,6 +335,30 @@ export function correctedCash({ jobs: [job] }) {
 }
 
 /**
+ * The final fare of a ride. The form proposes what the rider paid in the car, if that is another amount.
+ * @param {About} about
+ * @returns {Fields}
+ */
+export function correctedFare({ jobs: [job] }) {
+  const cash = sum(job.stops.map(({ cashTaken }) => minorUnits(cashTaken?.fareMinorUnits)));
+  const dueExpenses = (job.expenses ?? []).filter(({ afterEnd }) => !afterEnd);
+  const paid = BigInt(cash - sum(dueExpenses.map((expense) => minorUnits(expense.minorUnits))));
+  const isProposed = paid > 0n && paid !== minorUnits(job.fare.total.minorUnits);
+  const fare = el("input", { ...AMOUNT, required: true, autofocus: true, value: isProposed ? typedAmount(paid) : "" });
+  return {
+    controls: [
+      field(
+        gettext("Fare in {currency}", { currency: market.currency.code }),
+        fare,
+        gettext("The whole fare, without expenses and tips. The driver’s pay follows in proportion."),
+      ),
+    ],
+    values: () => ({ correction: { fareMinorUnits: minorUnitsOf(fare.value) } }),
+    refusals: { NOTHING_TO_CORRECT: gettext("The books have this amount already.") },
+  };
+}
+
+/**
  * A further charge to the client, and the part of it for a courier who is paid by the job.
  * @param {About} about
  * @returns {Fields}
@@ -372,12 +396,25 @@ export function completion({ jobs: [job] }) {
     next && [`COMPLETED:${next.stopId}`, stopName(next).line],
   ];
   const done = choice({}, steps.filter(Boolean));
+  const meter = el("input", AMOUNT);
+  const meterField = field(
+    gettext("Amount on the taximeter, in {currency}", { currency: market.currency.code }),
+    meter,
+    gettext("Empty: the fare stays as it is."),
+  );
+  meterField.hidden = true;
+  if (job.kind === "JOB_KIND_RIDE") {
+    ask("OversightService/GetPolicy")
+      .then(({ policy }) => meterField.toggleAttribute("hidden", !policy.payments?.taximeter))
+      .catch(() => meterField.removeAttribute("hidden")); // the server rejects an amount if it has no taximeters
+  }
   const cash = el("input", AMOUNT);
   const time = el("input", { type: "datetime-local" });
   return {
     controls: [
       field(gettext("What is done?"), done),
       field(gettext("When?"), time, gettext("Empty: now, without pay or fare for waiting.")),
+      meterField,
       field(
         gettext("Cash taken in {currency}", { currency: market.currency.code }),
         cash,
@@ -390,6 +427,7 @@ export function completion({ jobs: [job] }) {
         completion: {
           step: /** @type {api.Completion["step"]} */ (`PROGRESS_STEP_${step}`),
           stop: Number(stopId),
+          ...(meter.value && { meterMinorUnits: minorUnitsOf(meter.value) }),
           ...(cash.value && { cashMinorUnits: minorUnitsOf(cash.value) }),
           ...(time.value && { occurredTime: isoTime(time.value) }),
         },

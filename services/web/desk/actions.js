@@ -9,6 +9,7 @@ import {
   completion,
   correctedAttempt,
   correctedCash,
+  correctedFare,
   delay,
   documents,
   fault,
@@ -221,6 +222,12 @@ const JOB_ACTIONS = {
     possible: (about) => oneIn(ENDED)(about) && about.jobs[0].assignTime,
     fields: correctedCash,
     reasons: [MISTAKE, gettext("The cash was counted again")],
+  },
+  CORRECT_FARE: {
+    name: gettext("Correct the fare"),
+    possible: (about) => oneIn(["COMPLETED"])(about) && about.jobs[0].kind === "JOB_KIND_RIDE",
+    fields: correctedFare,
+    reasons: [MISTAKE, gettext("The ride ended at another place")],
   },
   ADD_CHARGE: {
     name: gettext("Add a charge"),
@@ -462,7 +469,7 @@ export async function giveProposed({ jobIds, courierId, name }) {
  * @param {About} about
  */
 export function settlingButtons(need, about) {
-  const { TRY_AGAIN, RETURN_GOODS, HAND_OVER_JOB } = JOB_ACTIONS;
+  const { TRY_AGAIN, RETURN_GOODS, HAND_OVER_JOB, CORRECT_FARE, ADD_CHARGE } = JOB_ACTIONS;
   const [{ courierId, state }] = about.jobs;
   const jobIds = jobsOf(need);
   const all = { ...about, title: jobIds.map(jobNumber).join(" "), jobs: jobIds.map((jobId) => ({ jobId, state })) };
@@ -485,6 +492,9 @@ export function settlingButtons(need, about) {
     case "lost_contact":
       return actionButtons({ title: nameOf(courierId), courier: { courierId } }, { HAND_OVER_ROUTE });
     case "cash_difference":
+      return actionButtons(about, { CORRECT_FARE, MARK_RESOLVED });
+    case "failed_ride":
+      return actionButtons(about, { ADD_CHARGE, MARK_RESOLVED });
     case "expired_booking":
       return actionButtons(about, { MARK_RESOLVED });
     default:

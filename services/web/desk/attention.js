@@ -16,6 +16,7 @@ const KINDS = {
   cash_difference: [gettext("cash differs"), "job", "warn"],
   nobody_there: [gettext("nobody there"), "job", "bad"],
   not_delivered: [gettext("not delivered"), "job", "bad"],
+  failed_ride: [gettext("ride broken off"), "job", "warn"],
   handed_back: [gettext("handed back"), "job", "bad"],
   unserved_booking: [gettext("booking without a courier"), "job", "bad"],
   expired_booking: [gettext("booking expired"), "job", "bad"],

@@ -53,6 +53,9 @@ SENTENCES = {
         "{jobs}: the shift of {courier} has ended with the goods. They go on with the next shift, or with a handover."
     ),
     oversight_pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} could not deliver. Check where the goods go.",
+    oversight_pb.ATTENTION_KIND_FAILED_RIDE: (
+        "{jobs}: {courier} broke the ride off, and is paid more than the rider is charged. Check whether a fare is due."
+    ),
     oversight_pb.ATTENTION_KIND_NOBODY_THERE: "{jobs}: {courier} found nobody there. Call the recipient, and decide.",
     oversight_pb.ATTENTION_KIND_HANDED_BACK: (
         "{jobs}: handed back by {courier}. Choose a courier, or leave it to matching."
@@ -242,6 +245,8 @@ def _find_setbacks(market: Market) -> Iterator[oversight_pb.AttentionItem]:
         first = group[0]
         if first.nobody_there:
             kind = oversight_pb.ATTENTION_KIND_NOBODY_THERE
+        elif first.purpose:
+            kind = oversight_pb.ATTENTION_KIND_FAILED_RIDE
         elif first.step:
             kind = oversight_pb.ATTENTION_KIND_NOT_DELIVERED
         elif first.courier_id:
@@ -415,6 +420,7 @@ URGENCY = require_exhaustive(
         oversight_pb.ATTENTION_KIND_RESTORED: 7,
         oversight_pb.ATTENTION_KIND_SHIFT_TO_CHECK: 8,
         oversight_pb.ATTENTION_KIND_REVIEW_DUE: 8,
+        oversight_pb.ATTENTION_KIND_FAILED_RIDE: 4,
         oversight_pb.ATTENTION_KIND_CASH_DIFFERENCE: 4,
         oversight_pb.ATTENTION_KIND_POSTPONED_ERASURE: 9,
         oversight_pb.ATTENTION_KIND_DOUBTFUL_RATE: 9,

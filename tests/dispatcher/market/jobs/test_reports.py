@@ -23,7 +23,7 @@ from dispatcher.market import Market, queries
 from dispatcher.market.engine.renaming import TouchedRecords
 from dispatcher.market.job_model.cash import list_cash_due
 from dispatcher.market.job_model.stops import DROPOFF_ID
-from dispatcher.market.jobs.reports import MAX_REPORT_VERSIONS
+from dispatcher.market.shared.late_work import MAX_REPORT_VERSIONS
 from dispatcher.money.accounts import CASH_FARE, CASH_ON_DELIVERY
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb

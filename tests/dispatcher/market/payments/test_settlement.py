@@ -73,7 +73,8 @@ def test_the_pay_of_a_failed_job_follows_the_distance_driven_also_across_a_resta
     job = harness.job()
     (paid, charged) = harness.balances()
     assert paid == pytest.approx(share * job.pay.total.minor_units, abs=STEP)
-    assert (paid + harness.held(), charged) == (job.pay.total.minor_units, 0)
+    assert paid + harness.held() == job.pay.total.minor_units
+    assert charged == (job.fare.total.minor_units if share == 1 else 0)
     assert (job.money.pay_minor_units, job.money.held_minor_units) == (paid, harness.held())
     assert bool(harness.reviews()) == (share < 1)
     assert Market.restore(harness.market.snapshot()).snapshot() == Market.replay(harness.log).snapshot()
@@ -165,10 +166,10 @@ def test_a_failed_job_charges_its_client_only_for_stops_that_the_courier_drove_t
 
 
 def test_hours_of_ordered_time_in_a_failed_job_are_held() -> None:
-    harness = picked_up(dropoff=NEAR, dropoff_service_time=duration(5 * 3600 * SECOND))
+    harness = picked_up(kind=DELIVERY, dropoff=NEAR, dropoff_service_time=duration(5 * 3600 * SECOND))
     harness.drive(NEAR, 200)
     harness.stay(5 * 3600)
-    harness.progress("FAILED")
+    harness.progress("FAILED", goods_left=True, reason="in the depot")
     assert harness.held() > 3 * harness.balances()[0] > 0
 
 
@@ -186,9 +187,9 @@ def test_a_round_trip_that_fails_at_its_end_is_paid_at_once(reports: bool) -> No
 
 
 def test_ordered_time_that_has_not_passed_is_held() -> None:
-    harness = picked_up(stops=[stop(NEAR, service_time=duration(3600 * SECOND))], dropoff=NEAR)
+    harness = picked_up(kind=DELIVERY, stops=[stop(NEAR, service_time=duration(3 * 3600 * SECOND))], dropoff=NEAR)
     harness.drive(NEAR, 200)
-    harness.progress("FAILED")
+    harness.progress("FAILED", goods_left=True, reason="in the depot")
     assert harness.held() > 4 * harness.balances()[0] > 0
 
 

@@ -1,0 +1,228 @@
+"""Correct the money of an ended job: compute its bill from its record, and post the difference from what is posted.
+
+A decider updates the record, drafts it after the intervention, and calls ``rebill``. Amounts are minor units.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from dispatcher.core.errors import NotInMemory, WrongState
+from dispatcher.core.events import WITH_POSTINGS, event_body
+from dispatcher.core.messages import copy_message
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.cash import compute_fare_paid, compute_unpaid
+from dispatcher.market.job_model.stops import LAST
+from dispatcher.market.payments.holds import drop_superseded_lines
+from dispatcher.market.shared.review_procedure import holds_money
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context
+from dispatcher.money import ledger
+from dispatcher.money.prices import sum_surge
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+
+# The events of a job, newest first.
+History = Sequence[events_pb.Event]
+
+# These events post a fee or a compensation for an earlier booking of the job, which is not part of its bill.
+_EARLIER_BOOKINGS = ("job_released", "reservation_ended")
+
+
+def get_job_with_history(state: MarketState, context: Context) -> tuple[job_pb.Job, History]:
+    """Return a copy of the job that a command is about, and its events.
+
+    Raises:
+        NotInMemory: The command needs the events from the SQL projections.
+        WrongState: The job has changed since they were read.
+    """
+    job_id = context.item_id
+    if context.past is None or not context.past.events:
+        raise NotInMemory(job_id, needs_events=True)
+
+    job = state.jobs.get(job_id, context.past.job)
+    if job.sequence > context.past.job.sequence:
+        raise WrongState("JOB_CHANGED", f"job {job_id!r} has just changed: look at it, and try again", job_id=job_id)
+    return copy_message(job), context.past.events
+
+
+def iter_interventions(
+    history: History, kind: transparency_pb.InterventionKind.ValueType
+) -> Iterator[transparency_pb.Intervention]:
+    """Yield a job's interventions of one kind, newest first."""
+    for event in history:
+        if event.operator_acted.intervention.kind == kind:
+            yield event.operator_acted.intervention
+
+
+def rebill(state: MarketState, job: job_pb.Job, history: History, *, only_cash: bool = False) -> types_pb.Postings:
+    """Return the postings that bring the ledger in line with an ended job's record, and update its totals in place.
+
+    The bill of a completed job is its fare and its pay. A delivery that is taken back has an empty bill. A new bill
+    supersedes the job's holds, and a lower fare reduces its refunds.
+
+    Args:
+        state: The market, before the decision.
+        job: The updated record.
+        history: The job's events, newest first, including those that this decision has drafted.
+        only_cash: Post only what follows from a ride's cash, and leave holds as they are.
+    """
+    postings = types_pb.Postings(currency_code=job.fare.total.currency_code)
+    tax_basis_points = _find_tax_rate(state, history)
+
+    if not only_cash:
+        old_fare = job.money.fare_minor_units
+        postings.MergeFrom(_rebill_prices(job, history, tax_basis_points))
+        postings.MergeFrom(_rebill_refunds(job, history, old_fare))
+        _supersede_holds(state, job, history)
+
+    if job.kind == types_pb.JOB_KIND_RIDE and job.state == lifecycle.COMPLETED:
+        postings.MergeFrom(_rebill_cash_tip(job, history))
+    elif job.kind == types_pb.JOB_KIND_RIDE and job.state == lifecycle.FAILED:
+        postings.MergeFrom(_rebill_cash_fare(job, history, tax_basis_points))
+    return postings
+
+
+def _iter_postings(history: History) -> Iterator[types_pb.Postings]:
+    return (event_body(event).postings for event in history if event.WhichOneof("body") in WITH_POSTINGS)
+
+
+def _find_tax_rate(state: MarketState, history: History) -> int:
+    """Return the tax rate of the job's bill in basis points, or the present rate if the log does not have it."""
+    rates = (postings.tax_basis_points for postings in _iter_postings(history) if postings.HasField("tax_basis_points"))
+    return next(rates, state.policy.tax_basis_points)
+
+
+# --- Fare and pay
+
+
+def _rebill_prices(job: job_pb.Job, history: History, tax_basis_points: int) -> types_pb.Postings:
+    """Return the difference between the job's fare and pay and their postings. Add it to the job's totals."""
+    is_taken_back = job.outcome == job_pb.JOB_OUTCOME_TAKEN_BACK
+    posted = _select_posted_legs(job, history, is_taken_back=is_taken_back)
+
+    bill = types_pb.Postings()
+    if not is_taken_back:
+        ledger.fill_completion(bill, job, job.courier_id, tax_basis_points)
+
+    # An hourly courier is paid for a job only if they have kept its goods until a shift that is paid by the job.
+    is_paid = not job.paid_by_hour or any(leg.account == ledger.COURIER for leg in posted)
+    billed = [leg for leg in bill.legs if is_paid or leg.account != ledger.COURIER]
+
+    difference = ledger.build_difference_postings(job, billed, posted)
+    difference.tax_basis_points = tax_basis_points
+    ledger.add_to_totals(job.money, types_pb.Postings(legs=[leg for leg in difference.legs if leg.line != ledger.TIP]))
+    job.money.surge_charged_minor_units = 0 if is_taken_back else sum_surge(job.fare)
+
+    if is_taken_back:
+        transfers = [transfer for postings in _iter_postings(history) for transfer in postings.transfers]
+        difference.transfers.extend(ledger.subtract([], transfers))
+        job.money.tips = 0
+        job.money.tip_minor_units = 0
+    return difference
+
+
+def _select_posted_legs(job: job_pb.Job, history: History, *, is_taken_back: bool) -> list[types_pb.Posting]:
+    """Return the legs that a new bill replaces. A take-back also reverses tips, expenses and added charges."""
+    separate_lines = {ledger.ADJUSTMENT, ledger.REFUND}
+    if not is_taken_back:
+        separate_lines |= ledger.PASSED_ON
+
+    legs = []
+    is_earlier_part = False  # whether the event precedes the courier's last acceptance of the job
+    for event in history:
+        kind = event.WhichOneof("body")
+        answer = event.offer_answered
+        is_earlier_part |= answer.courier_id == job.courier_id and answer.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
+        if kind not in WITH_POSTINGS:
+            continue
+
+        is_charge = event.operator_acted.intervention.kind == transparency_pb.INTERVENTION_KIND_ADD_CHARGE
+        is_addition = is_charge or (kind == "job_handed_over" and is_earlier_part)
+        is_separate = kind in _EARLIER_BOOKINGS or (is_addition and not is_taken_back)
+
+        for leg in event_body(event).postings.legs:
+            is_other_courier = leg.account == ledger.COURIER and leg.holder_id != job.courier_id
+            if (leg.held or not is_separate) and leg.line not in separate_lines and not is_other_courier:
+                legs.append(leg)
+    return legs
+
+
+def _rebill_refunds(job: job_pb.Job, history: History, old_fare: int) -> types_pb.Postings:
+    """Reverse the part of the refunds that a lower fare now covers, so that the client does not get it twice."""
+    totals = job.money
+    refunded = totals.refunded_minor_units
+    covered = max(old_fare - totals.fare_minor_units, 0)
+    paid = totals.fare_minor_units + totals.tip_minor_units + totals.expenses_minor_units
+    remaining = max(min(refunded - covered, paid), 0)
+    if remaining == refunded:
+        return types_pb.Postings()
+
+    totals.refunded_minor_units = 0
+    bill = ledger.build_refund_postings(job, remaining)
+    totals.refunded_minor_units = remaining
+
+    posted = [leg for postings in _iter_postings(history) for leg in postings.legs if leg.line == ledger.REFUND]
+    return ledger.build_difference_postings(job, bill.legs, posted, ledger.REFUND)
+
+
+def _supersede_holds(state: MarketState, job: job_pb.Job, history: History) -> None:
+    """Record that the job's holds so far no longer decide its fare and pay, in place."""
+    reviews = (event.review_opened.review for event in history)
+    job.superseded_hold_ids[:] = sorted({review.decision_id for review in reviews if holds_money(review)})
+
+    job.money.refused_minor_units = 0
+    job.money.held_minor_units = 0
+    for review in state.reviews.values():
+        if review.job_id == job.job_id and review.kind == transparency_pb.REVIEW_KIND_PROGRESS:
+            remaining = copy_message(review)
+            drop_superseded_lines(remaining, job)
+            job.money.held_minor_units += sum(line.minor_units for line in remaining.held_pay)
+
+
+# --- The cash of a ride
+
+
+def _rebill_cash_tip(ride: job_pb.Job, history: History) -> types_pb.Postings:
+    """Set the cash tip of a completed ride to what its cash exceeds the fare and the expenses at the door by."""
+    cash = ride.stops[LAST].cash_taken
+    excess = cash.tip_minor_units - compute_unpaid(ride, ride.fare.total.minor_units)
+    tip = max(excess, 0) if _is_excess_a_tip(ride, history) else 0
+
+    difference = tip - cash.tip_minor_units
+    if difference:
+        ride.money.tips += bool(tip) - bool(cash.tip_minor_units)
+        ride.money.tip_minor_units += difference
+        cash.tip_minor_units = tip
+    return ledger.build_tip_postings(ride, difference)
+
+
+def _is_excess_a_tip(ride: job_pb.Job, history: History) -> bool:
+    """Return False if the rider paid just what the driver asked for. If that was too much, it is owed back."""
+    if any(iter_interventions(history, transparency_pb.INTERVENTION_KIND_CORRECT_CASH)):
+        return True
+
+    for event in history:
+        for report in (event.cash_reported.report, *event.lost_job_completed.reports):
+            if report.stop == ride.stops[LAST].stop_id and report.step == courier_pb.PROGRESS_STEP_COMPLETED:
+                return bool(report.cash.tip_minor_units)
+    return False
+
+
+def _rebill_cash_fare(ride: job_pb.Job, history: History, tax_basis_points: int) -> types_pb.Postings:
+    """Raise or lower the fare of a failed ride to what was paid in the car, but not below its other charges."""
+    charged = 0
+    other_charges = 0
+    for leg in _select_posted_legs(ride, history, is_taken_back=False):
+        if leg.account == ledger.CLIENT and not leg.held:
+            charged -= leg.minor_units
+            if leg.why.code != types_pb.REASON_CODE_PAID_IN_CAR:
+                other_charges -= leg.minor_units
+
+    fare = max(compute_fare_paid(ride), other_charges)
+    postings = ledger.build_cash_fare_postings(ride, charged, fare, tax_basis_points)
+    ledger.add_to_totals(ride.money, postings)
+    return postings

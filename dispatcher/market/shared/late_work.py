@@ -1,0 +1,118 @@
+"""A courier's work on a job that has left them: what they have reported, and the bill that follows from it.
+
+Late steps, taximeter amounts and expenses wait for an operator (dispatcher.market.operations.late_reports).
+"""
+
+from __future__ import annotations
+
+from dispatcher.core.errors import WrongState
+from dispatcher.core.messages import copy_message
+from dispatcher.core.times import timestamp
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.stops import LAST
+from dispatcher.market.shared.updates import build_stop_reports
+from dispatcher.market.state.drafts import Drafts
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.rules import Context
+from dispatcher.money.prices import set_final_fare
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1.events_pb2 import StopReport
+from gig.v1.snapshot_pb2 import InterruptedJob
+
+COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
+# How many late reports of one step can wait, each with another amount.
+MAX_REPORT_VERSIONS = 3
+
+
+def find_courier_part(state: MarketState, job: job_pb.Job, courier_id: str) -> InterruptedJob | None:
+    """Return a copy of what the market knows about a courier's work on a job, or None if they never held it."""
+    interrupted = state.find_interrupted_job(job.job_id, courier_id)
+    if job.courier_id != courier_id or not job.HasField("assign_time"):
+        return copy_message(interrupted) if interrupted else None
+
+    work = copy_message(interrupted or InterruptedJob(job_id=job.job_id, courier_id=courier_id))
+    if not work.HasField("pay") or job.state == lifecycle.COMPLETED:
+        work.pay.CopyFrom(job.pay)
+        work.paid_minor_units = job.money.pay_minor_units + job.money.held_minor_units + job.money.refused_minor_units
+
+    served_ids = {report.stop for report in work.recorded if report.step == COMPLETED}
+    work.recorded.extend(report for report in build_stop_reports(job) if report.stop not in served_ids)
+    return work
+
+
+def is_about_bill(report: StopReport) -> bool:
+    """Return whether a late report prices a ride again or adds an expense. Such a report has no step."""
+    return report.ends_here or report.HasField("meter_minor_units") or report.HasField("expense")
+
+
+def find_meter(work: InterruptedJob) -> int | None:
+    """Return the last taximeter amount among a courier's accepted and waiting reports, in minor units, or None."""
+    amounts = [
+        report.meter_minor_units for report in (*work.recorded, *work.waiting) if report.HasField("meter_minor_units")
+    ]
+    return amounts[LAST] if amounts else None
+
+
+def list_waiting_expenses(work: InterruptedJob) -> list[job_pb.Expense]:
+    """Return the expenses of a courier that wait for an operator."""
+    return [report.expense for report in work.waiting if report.HasField("expense")]
+
+
+def view_as_reported(job: job_pb.Job, work: InterruptedJob) -> job_pb.Job:
+    """Return a job with the bill that its courier presents at the last stop: with their late meter and expenses.
+
+    Without either, return the job itself.
+    """
+    meter = find_meter(work)
+    expenses = [*job.expenses, *list_waiting_expenses(work)]
+    has_late_expenses = job.ended_by != lifecycle.COURIER and any(expense.after_end for expense in expenses)
+    if meter is None and not has_late_expenses:
+        return job
+
+    reported_job = copy_message(job)
+    reported_job.stops[LAST].ClearField("cash_taken")
+    if meter is not None:
+        set_final_fare(reported_job, meter)
+    if has_late_expenses:
+        reported_job.expenses.extend(list_waiting_expenses(work))
+        for expense in reported_job.expenses:
+            expense.after_end = False
+    return reported_job
+
+
+def keep_late_fare(
+    job: job_pb.Job, work: InterruptedJob, request: courier_pb.RepriceRideRequest, context: Context
+) -> None:
+    """Log a new price for a ride that has left its driver, unless the market has it already."""
+    report = StopReport(courier_id=work.courier_id, stop=job.stops[LAST].stop_id, time=timestamp(context.now_us))
+    has_ended_elsewhere = any(other.ends_here for other in (*work.recorded, *work.waiting))
+    report.ends_here = request.ends_here and not (has_ended_elsewhere or job.HasField("end_here_minor_units"))
+
+    fare = view_as_reported(job, work).fare.total.minor_units
+    is_known = job.state == lifecycle.COMPLETED and request.meter_minor_units == fare
+    if request.HasField("meter_minor_units") and not is_known and request.meter_minor_units != find_meter(work):
+        report.meter_minor_units = request.meter_minor_units
+
+    if is_about_bill(report):
+        draft_late_reports(job, work, [report], "", context)
+
+
+def draft_late_reports(
+    job: job_pb.Job, work: InterruptedJob, reports: list[StopReport], reason: str, drafts: Drafts
+) -> None:
+    """Draft a late report, which is the last of ``reports``. Raise WrongState if it was refused, or sent too often."""
+    report = reports[LAST]
+    key = (report.stop, report.step)
+    refused_keys = [(other.stop, other.step) for other in work.refused]
+    waiting_keys = [(other.stop, other.step) for other in work.waiting]
+    has_too_many = waiting_keys.count(key) >= MAX_REPORT_VERSIONS and not report.HasField("expense")
+    if key in refused_keys or has_too_many:
+        text = "an operator has refused this report, or has several versions of it: call the desk"
+        raise WrongState("ALREADY_REPORTED", text, job_id=job.job_id)
+
+    late_work = events_pb.WorkReportedLate(
+        job_id=job.job_id, courier_id=work.courier_id, client_id=job.client_id, reports=reports, reason=reason
+    )
+    drafts.add(work_reported_late=late_work)

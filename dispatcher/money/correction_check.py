@@ -1,0 +1,147 @@
+"""Check that the postings of each corrected job add up to its record. This shares no code with the corrections."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from dispatcher.core.events import get_posting_subjects
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1 import types_pb2 as types_pb
+
+_BESIDES_THE_BILL = (
+    types_pb.PRICE_LINE_KIND_TIP,
+    types_pb.PRICE_LINE_KIND_EXPENSE,
+    types_pb.PRICE_LINE_KIND_REFUND,
+    types_pb.PRICE_LINE_KIND_ADJUSTMENT,
+)
+
+
+@dataclass(slots=True)
+class CorrectionCheck:
+    """Compare a job's totals with its record after each correction. Older logs do not mark their corrections.
+
+    - Couriers hold the cash of the job's stops, and a door's cash is not booked at the return as well.
+    - The client is charged the fare, and the last courier gets the pay. Held money counts as paid.
+    - The fare is the amount that an operator has set, or else the last accepted taximeter amount.
+    - The pay has followed a final fare in proportion.
+    """
+
+    # The posted totals in minor units: by job, and for pay by job and courier.
+    _cash: Counter[str] = field(default_factory=Counter)
+    _fares: Counter[str] = field(default_factory=Counter)
+    _added_charges: Counter[str] = field(default_factory=Counter)
+    _pays: Counter[tuple[str, str]] = field(default_factory=Counter)
+    _handover_pays: Counter[tuple[str, str]] = field(default_factory=Counter)
+    # By job: the fares that operators have set, and the accepted taximeter amounts.
+    _set_fares: dict[str, int] = field(default_factory=dict)
+    _meters: dict[str, int] = field(default_factory=dict)
+    # The correction whose record of the job is the next event.
+    _correction: events_pb.OperatorActed | None = None
+
+    def check(self, body: Any) -> Iterator[str]:
+        """Count the body of the next event, and yield a sentence for each wrong amount."""
+        correction = self._correction
+        self._correction = body if isinstance(body, events_pb.OperatorActed) and body.HasField("work_time") else None
+        self._count(body)
+        if correction is None or not isinstance(body, events_pb.JobCorrected | events_pb.LostJobCompleted):
+            return
+
+        job = body.job
+        yield from self._check_cash(body)
+        is_new_fare = correction.intervention.kind == transparency_pb.INTERVENTION_KIND_CORRECT_FARE
+        if is_new_fare or correction.postings.HasField("tax_basis_points"):  # the whole job was billed again
+            yield from self._check_bill(job)
+
+        is_last_courier = correction.intervention.courier_id == job.courier_id
+        final_fare = self._set_fares.get(job.job_id, self._meters.get(job.job_id))
+        if final_fare is not None and job.state == job_pb.JOB_STATE_COMPLETED and is_last_courier:
+            yield from _compare(job, "the recorded fare", job.fare.total.minor_units, final_fare)
+
+    def _count(self, body: Any) -> None:
+        if isinstance(body, events_pb.OfferAnswered) and body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
+            for job_id in body.job_ids:  # a courier who gets a job back is offered the pay for the rest of it
+                if earlier_pay := self._handover_pays.pop((job_id, body.courier_id), 0):
+                    self._pays[job_id, body.courier_id] -= earlier_pay
+
+        if isinstance(body, events_pb.LostJobCompleted) and body.courier_id == body.job.courier_id:
+            for report in body.reports:
+                if report.HasField("meter_minor_units"):
+                    self._meters[body.job.job_id] = report.meter_minor_units
+
+        job_id = get_posting_subjects(body)[0]
+        if not job_id or not hasattr(body, "postings"):
+            return
+
+        kind = body.intervention.kind if isinstance(body, events_pb.OperatorActed) else None
+        if kind == transparency_pb.INTERVENTION_KIND_CORRECT_FARE:
+            self._set_fares[job_id] = body.intervention.fare_minor_units
+
+        for transfer in body.postings.transfers:
+            if transfer.account == types_pb.ACCOUNT_COURIER_CASH:
+                self._cash[job_id] -= transfer.minor_units
+
+        if kind == transparency_pb.INTERVENTION_KIND_ADD_CHARGE:
+            client_legs = (leg for leg in body.postings.legs if leg.account == types_pb.ACCOUNT_CLIENT)
+            self._added_charges[job_id] -= sum(leg.minor_units for leg in client_legs)
+        elif not isinstance(body, events_pb.JobReleased | events_pb.ReservationEnded):  # fees of earlier bookings
+            self._count_bill(job_id, body)
+
+    def _count_bill(self, job_id: str, body: Any) -> None:
+        for leg in body.postings.legs:
+            if leg.held or leg.line in _BESIDES_THE_BILL:
+                continue
+            if leg.account == types_pb.ACCOUNT_CLIENT:
+                self._fares[job_id] -= leg.minor_units
+            elif leg.account == types_pb.ACCOUNT_COURIER:
+                self._pays[job_id, leg.holder_id] += leg.minor_units
+                if isinstance(body, events_pb.JobHandedOver):
+                    self._handover_pays[job_id, leg.holder_id] += leg.minor_units
+
+    def _check_cash(self, body: events_pb.JobCorrected | events_pb.LostJobCompleted) -> Iterator[str]:
+        job = body.job
+        cash = sum(stop.cash_taken.minor_units for stop in job.stops)
+        yield from _compare(job, "the posted cash", self._cash[job.job_id], cash)
+
+        is_delivered_late = isinstance(body, events_pb.LostJobCompleted) and job.outcome == job_pb.JOB_OUTCOME_DELIVERED
+        reported_ids = [report.stop for report in getattr(body, "reports", ()) if report.cash.minor_units]
+        returns = [stop for stop in job.stops if stop.purpose == job_pb.STOP_PURPOSE_RETURN]
+        if is_delivered_late and job.stops[-1].stop_id in reported_ids:
+            yield from _compare(job, "the cash at the return", sum(stop.cash_taken.minor_units for stop in returns), 0)
+
+    def _check_bill(self, job: job_pb.Job) -> Iterator[str]:
+        if job.outcome == job_pb.JOB_OUTCOME_TAKEN_BACK:
+            yield from _compare(job, "the posted fare", self._fares[job.job_id] + self._added_charges[job.job_id], 0)
+            return
+
+        yield from _compare(job, "the posted fare", self._fares[job.job_id], job.fare.total.minor_units)
+        paid = self._pays[job.job_id, job.courier_id]
+        if paid or not job.paid_by_hour:
+            yield from _compare(job, "the posted pay", paid, job.pay.total.minor_units)
+
+        fare_lines = _sum_by_kind(job.fare)
+        pay_lines = _sum_by_kind(job.pay)
+        fare_change = fare_lines.pop(types_pb.PRICE_LINE_KIND_METER, 0)
+        pay_change = pay_lines.pop(types_pb.PRICE_LINE_KIND_METER, 0)
+        pay_lines.pop(types_pb.PRICE_LINE_KIND_TOP_UP, 0)
+        is_final = job.job_id in self._set_fares or job.job_id in self._meters
+        share = min(pay_lines.total() / max(fare_lines.total(), 1), 1) if fare_lines.total() else 0
+        if is_final and abs(pay_change - share * fare_change) > 1:
+            yield from _compare(job, "the pay for the final fare", pay_change, round(share * fare_change))
+
+
+def _sum_by_kind(price: types_pb.Price) -> Counter[int]:
+    sums: Counter[int] = Counter()
+    for line in price.lines:
+        sums[line.kind] += line.minor_units
+    return sums
+
+
+def _compare(job: job_pb.Job, description: str, actual: int, expected: int) -> Iterator[str]:
+    if actual != expected:
+        yield f"after its correction, {description} of job {job.job_id} is {actual}, not {expected}"

@@ -1,0 +1,413 @@
+"""Late reports and corrections leave a job with one bill: the one that its final record gives."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from contextlib import suppress
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dispatcher import policy
+from dispatcher.core.commands import Command
+from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.events import WITH_POSTINGS, event_body
+from dispatcher.core.messages import copy_message
+from dispatcher.core.times import timestamp
+from dispatcher.market import queries
+from dispatcher.market.job_model.stops import DROPOFF_ID
+from dispatcher.market.operations import corrections, late_reports
+from dispatcher.market.payments.rebilling import rebill
+from dispatcher.market.state.market import MarketState
+from dispatcher.money import prices
+from dispatcher.money.ledger_check import check_ledger
+from gig.v1 import job_pb2 as job_pb
+from gig.v1 import types_pb2 as types_pb
+from gig.v1.courier_service_pb2 import GoOfflineRequest, RepriceRideRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, SetPolicyRequest
+from gig.v1.pay_service_pb2 import AddExpenseRequest
+from tests.support.kit import intervention, north
+from tests.support.market.operations import BY
+from tests.support.phones import PhoneBench
+
+END = north(4000)
+# The estimate is 10.00 with 10 % tax, of which the driver gets 7.00.
+RULES = """
+tax_basis_points = 1000
+fares = [{ kind = "JOB_KIND_RIDE", base = 1000 }, { kind = "JOB_KIND_DELIVERY", base = 1000 }]
+pays = [{ kind = "JOB_KIND_RIDE", base = 700 }, { kind = "JOB_KIND_DELIVERY", base = 700 }]
+payments.taximeter = true
+expenses = [{ kind = "EXPENSE_KIND_TOLL", most_minor_units = 1000 }]
+"""
+JOB_FLOOR = 'floors = [{ counts = "COUNTED_WORK_ENGAGED", settled = "SETTLED_BY_JOB", rates = [{ per_hour = 4800 }] }]'
+
+
+class Taxi(PhoneBench):
+    """Bo has accepted Ann's job."""
+
+    def __init__(self, rules: str = "", **order: object) -> None:
+        super().__init__(policy.apply_changes(policy.load("plain"), RULES + rules))
+        self.online()
+        self.accept(dropoff=END, **order)
+
+    def travel(self) -> Taxi:
+        self.progress("PICKED_UP")
+        self.drive(END, 600)
+        return self
+
+    def desk(self, kind: str, **fields: object) -> None:
+        self.do(intervention(kind, "job", **BY, **fields))
+
+    def meter(self, amount: int) -> None:
+        self.do(Command(RepriceRideRequest(courier_id="bo", job_id="job", meter_minor_units=amount)))
+
+    def toll(self) -> None:
+        self.do(Command(AddExpenseRequest(courier_id="bo", job_id="job", kind="EXPENSE_KIND_TOLL", minor_units=200)))
+
+    def complete(self, cash: int, shown: int | None = None, **more: object) -> None:
+        shown = cash if shown is None else shown
+        self.progress("COMPLETED", cash_minor_units=cash, shown_cash_minor_units=shown, cash_reason="paid", **more)
+
+    def correct_fare(self, fare: int) -> None:
+        self.desk("correct_fare", correction={"fare_minor_units": fare})
+
+    def correct_cash(self, cash: int) -> None:
+        self.desk("correct_cash", correction={"cash_minor_units": cash})
+
+    def release(self) -> None:
+        for review in self.reviews():
+            ids = {"reviewer_id": "rae", "review_id": review.review_id}
+            self.do(Command(ClaimReviewRequest(**ids)))
+            self.do(Command(DecideReviewRequest(**ids, outcome="REVIEW_OUTCOME_OVERTURNED", reason="it is right")))
+
+    def books(self) -> dict[str, int]:
+        """Return the totals of the ledger, after checking it. ``owed``: what the client still has to pay."""
+        self.balances()
+        sums: Counter[int] = Counter()
+        tip = 0
+        for event in self.log:
+            if event.WhichOneof("body") in WITH_POSTINGS:
+                postings = event_body(event).postings
+                for leg in (*postings.legs, *postings.transfers):
+                    sums[leg.account] += leg.minor_units
+                    tip += leg.minor_units * (leg.holder_id == "bo" and leg.line == types_pb.PRICE_LINE_KIND_TIP)
+        return {
+            "owed": -sums[types_pb.ACCOUNT_CLIENT],
+            "pay": sums[types_pb.ACCOUNT_COURIER] - tip,
+            "tip": tip,
+            "cash": -sums[types_pb.ACCOUNT_COURIER_CASH],
+            "tax": sums[types_pb.ACCOUNT_TAX],
+            "held": self.held(),
+        }
+
+
+def books(owed: int = 0, pay: int = 0, tip: int = 0, cash: int = 0, tax: int = 0, held: int = 0) -> dict[str, int]:
+    return {"owed": owed, "pay": pay, "tip": tip, "cash": cash, "tax": tax, "held": held}
+
+
+def report_meter_late(taxi: Taxi) -> None:
+    taxi.desk("complete_job")
+    taxi.meter(2200)
+    taxi.complete(2200)
+    taxi.desk("accept_report")
+
+
+def deliver_after_call_off(taxi: Taxi) -> None:
+    taxi.desk("cancel_job")
+    taxi.desk("complete_job", completion={"stop": taxi.job().stops[-1].stop_id, "cash_minor_units": 2000})
+    taxi.complete(2000, stop=DROPOFF_ID)
+    taxi.desk("accept_report")
+
+
+def correct_typo(taxi: Taxi) -> None:
+    taxi.meter(11_000)
+    taxi.complete(11_000)
+    taxi.correct_fare(1100)
+    taxi.correct_cash(1100)
+
+
+PARCEL = {"kind": "JOB_KIND_DELIVERY", "collect_minor_units": 2000}
+
+# --- The desk and the phone in any order
+
+
+@given(
+    pays_cash=st.booleans(),
+    meter=st.sampled_from([None, 600, 1000, 1150, 3000]),
+    extra=st.sampled_from([None, 0, 150, -100]),
+    has_toll=st.booleans(),
+    rules=st.sampled_from(["", JOB_FLOOR]),
+    desk_steps=st.lists(
+        st.tuples(
+            st.integers(0, 3),
+            st.sampled_from(["complete_job", "complete_job", "cancel_job", "accept_report"]),
+            st.sampled_from([None, 500, 1000, 3000]),
+            st.sampled_from([None, 800, 3000]),
+        ),
+        max_size=3,
+    ),
+)
+def test_reports_of_the_desk_and_the_phone_in_any_order_give_the_totals_of_the_phone_alone(
+    pays_cash, meter, extra, has_toll, rules, desk_steps
+) -> None:
+    due = (meter or 1000) + 200 * has_toll
+
+    def play(steps: list[tuple[int, str, int | None, int | None]]) -> dict[str, int]:
+        taxi = Taxi(rules, pays_cash=pays_cash).travel()
+        reports: list[Callable[[], object]] = [
+            lambda: has_toll and taxi.toll(),
+            lambda: meter and taxi.meter(meter),
+            lambda: taxi.progress("COMPLETED") if extra is None else taxi.complete(due + extra, shown=due),
+            lambda: None,
+        ]
+        for turn, report in enumerate(reports):
+            for _, kind, cash, desk_meter in (step for step in steps if step[0] == turn):
+                # The desk's amounts stand where the phone reports none.
+                completion = {
+                    "cash_minor_units": None if extra is None else cash,
+                    "meter_minor_units": desk_meter if meter else None,
+                }
+                with suppress(WrongState, InvalidField):
+                    taxi.desk(kind, completion=completion)
+            with suppress(WrongState):  # the report says nothing new
+                report()
+
+        with suppress(WrongState):
+            taxi.desk("accept_report")
+        taxi.release()
+        taxi.check_replays()
+        assert not rebill(MarketState(), copy_message(taxi.job()), taxi.read_past().events).legs
+        return taxi.books()
+
+    assert play(desk_steps) == play([])
+
+
+def test_a_late_meter_replaces_the_fare_of_the_desk() -> None:
+    taxi = Taxi(pays_cash=True).travel()
+    report_meter_late(taxi)
+    assert taxi.books() == books(pay=1540, cash=2200, tax=200)
+    assert not queries.cash_differences(taxi.market)
+
+
+def test_a_late_meter_that_was_not_paid_in_the_car_is_held_like_any_other() -> None:
+    taxi = Taxi().travel()
+    taxi.desk("complete_job")
+    taxi.meter(2200)
+    taxi.desk("accept_report")
+    assert taxi.books() == books(owed=1200, pay=840, tax=109, held=700)
+    assert taxi.job().money.held_minor_units == 700
+
+
+@pytest.mark.parametrize("is_accepted_apart", [False, True])
+def test_a_toll_from_a_phone_that_was_silent_for_an_hour_is_refunded_and_is_no_tip(is_accepted_apart) -> None:
+    taxi = Taxi(pays_cash=True).travel()
+    taxi.desk("cancel_job")
+    taxi.wait(3600)
+    taxi.toll()
+    if is_accepted_apart:
+        taxi.desk("accept_report")
+    taxi.complete(1300, shown=1200)
+    taxi.desk("accept_report")
+    assert taxi.books() == books(pay=700 + 200, tip=100, cash=1300, tax=91)
+
+
+def test_the_desk_enters_the_meter_unless_the_driver_has_entered_another_amount() -> None:
+    taxi = Taxi(pays_cash=True).travel()
+    taxi.desk("complete_job", completion={"meter_minor_units": 2200})
+    assert taxi.books() == books(pay=1540, cash=2200, tax=200)
+
+    taxi = Taxi().travel()
+    taxi.meter(1100)
+    with pytest.raises(InvalidField, match=r"completion.meter_minor_units.*\$11\.00"):
+        taxi.desk("complete_job", completion={"meter_minor_units": 2200})
+
+
+def test_an_accepted_report_is_listed_if_its_cash_differs_or_the_ride_ended_elsewhere() -> None:
+    taxi = Taxi(pays_cash=True).travel()
+    taxi.desk("complete_job")
+    taxi.do(Command(RepriceRideRequest(courier_id="bo", job_id="job", ends_here=True)))
+    taxi.complete(550, shown=1000)
+    taxi.desk("accept_report")
+    (listed,) = queries.cash_differences(taxi.market)
+    assert (listed.report.ends_here, listed.report.cash.minor_units) == (True, 550)
+
+    taxi.correct_fare(550)
+    assert taxi.books() == books(pay=385, cash=550, tax=50)
+    assert not queries.cash_differences(taxi.market)
+
+
+@pytest.mark.parametrize("desk_stop", ["unnamed", "return"])
+def test_a_door_of_a_delivery_that_was_called_off_has_its_cash_once(desk_stop) -> None:
+    taxi = Taxi(**PARCEL).travel()
+    if desk_stop == "return":
+        deliver_after_call_off(taxi)
+    else:
+        taxi.desk("cancel_job")
+        taxi.desk("complete_job", completion={"cash_minor_units": 2000})
+        with pytest.raises(WrongState):
+            taxi.complete(2000, stop=DROPOFF_ID)
+
+    assert taxi.books() == books(owed=1000, pay=700, cash=2000, tax=91)
+    assert taxi.job().outcome == job_pb.JOB_OUTCOME_DELIVERED
+
+
+def test_an_operators_corrections_take_precedence_over_a_later_report() -> None:
+    taxi = Taxi(pays_cash=True).travel()
+    taxi.desk("complete_job")
+    taxi.correct_fare(1100)
+    taxi.correct_cash(1100)
+    taxi.meter(2200)
+    taxi.complete(2200)
+    taxi.desk("accept_report")
+    assert taxi.books() == books(pay=770, cash=1100, tax=100)
+
+
+# --- Corrections of the fare
+
+
+@given(st.permutations(["fare", "cash", "wait"]), st.sampled_from([1100, 1300]))
+def test_a_typo_is_corrected_in_any_order(steps, cash) -> None:
+    taxi = Taxi(pays_cash=True).travel()
+    taxi.meter(11_000)
+    taxi.complete(11_000)
+    actions = {"fare": lambda: taxi.correct_fare(1100), "cash": lambda: taxi.correct_cash(cash)}
+    for step in steps:
+        actions.get(step, lambda: (taxi.wait(7200), taxi.place("other")))()
+    assert taxi.books() == books(pay=770, tip=cash - 1100, cash=cash, tax=100)
+
+
+def test_a_rider_who_has_paid_a_typo_is_owed_the_difference() -> None:
+    taxi = Taxi(pays_cash=True).travel()
+    taxi.meter(11_000)
+    taxi.complete(11_000)
+    taxi.correct_fare(1100)
+    assert taxi.books() == books(owed=-9900, pay=770, cash=11_000, tax=100)
+
+
+@pytest.mark.parametrize("is_released_before", [False, True])
+def test_a_new_bill_supersedes_the_hold_of_the_old_one(is_released_before) -> None:
+    taxi = Taxi().travel()
+    taxi.meter(11_000)
+    taxi.progress("COMPLETED")
+    assert taxi.held() == 6860
+    if is_released_before:
+        taxi.release()
+
+    taxi.correct_fare(1100)
+    assert taxi.books() == books(owed=1100, pay=770, tax=100)
+    taxi.release()
+    assert taxi.books() == books(owed=1100, pay=770, tax=100)
+    assert taxi.job().money == job_pb.JobMoney(
+        fare_minor_units=1100, pay_minor_units=770, tax_minor_units=100, platform_minor_units=230
+    )
+
+
+@pytest.mark.parametrize(("refund", "owed"), [(9900, 1100), (5000, 1100), (10_450, 550)])
+def test_a_refund_counts_against_a_lower_fare(refund, owed) -> None:
+    taxi = Taxi().travel()
+    taxi.meter(11_000)
+    taxi.progress("COMPLETED")
+    taxi.release()
+    taxi.desk("refund", refund_minor_units=refund)
+    taxi.correct_fare(1100)
+    assert taxi.books() == books(owed=owed, pay=770, tax=owed // 11)
+    assert taxi.job().money.refunded_minor_units == 1100 - owed
+
+
+def test_a_correction_keeps_added_charges_the_tax_rate_and_the_pay_floor() -> None:
+    taxi = Taxi(JOB_FLOOR, pays_cash=True).travel()
+    taxi.complete(1100, shown=1000)
+    taxi.desk("add_charge", correction={"charge_minor_units": 330, "pay_minor_units": 50})
+    new_policy = policy.apply_changes(queries.policy(taxi.market), "tax_basis_points = 2500\nfloors = []")
+    taxi.do(Command(SetPolicyRequest(policy=new_policy, operator_id="olu")))
+
+    taxi.correct_fare(550)
+    assert taxi.books() == books(owed=330, pay=800 + 50, tip=550, cash=1100, tax=50 + 30)
+
+
+def test_an_hourly_driver_gets_no_pay_from_a_new_bill() -> None:
+    taxi = Taxi("employment.hourly_wage = 1200", pays_cash=True).travel()
+    report_meter_late(taxi)
+    taxi.correct_fare(1100)
+    assert taxi.books() == books(owed=-1100, cash=2200, tax=100)
+
+
+# --- Failed rides and call-offs
+
+
+@pytest.mark.parametrize(
+    ("metres", "cash", "expected", "is_listed"),
+    [
+        (4000, 0, books(owed=1000, pay=700, tax=91), False),
+        (3000, 0, pytest.approx(books(pay=525, held=175), abs=1), True),
+        (3000, 880, books(pay=700, cash=880, tax=80), False),
+        (3000, 1500, books(owed=-500, pay=700, cash=1500, tax=91), False),
+    ],
+)
+def test_a_failed_ride_costs_its_fare_at_the_destination_and_else_what_was_paid(
+    metres, cash, expected, is_listed
+) -> None:
+    taxi = Taxi(pays_cash=True)
+    taxi.progress("PICKED_UP")
+    taxi.drive(north(metres + 1), 600)
+    taxi.progress("FAILED", reason="the rider got out", cash_minor_units=cash, cash_reason="the trip so far")
+    assert taxi.books() == expected
+    assert any(queries.setbacks(taxi.market)) == is_listed
+
+
+def test_the_fare_of_a_ride_that_was_broken_off_follows_its_corrected_cash() -> None:
+    taxi = Taxi(pays_cash=True)
+    taxi.progress("PICKED_UP")
+    taxi.progress("FAILED", reason="road closed", cash_minor_units=880, cash_reason="the trip so far")
+    for cash in (330, 990, 0):
+        taxi.correct_cash(cash)
+        assert taxi.books() == books(pay=700, cash=cash, tax=cash // 11)
+
+
+def test_a_call_off_vouches_for_the_agreed_pay_but_not_for_hours_without_moving() -> None:
+    taxi = Taxi(JOB_FLOOR, **PARCEL)
+    taxi.progress("PICKED_UP")
+    taxi.desk("cancel_job")
+    taxi.stay(4 * 3600)
+    taxi.progress("COMPLETED")
+    assert taxi.books() == books(pay=700, held=4 * 4800 - 700)
+
+
+@pytest.mark.parametrize("settled", ["SHIFT", "PAY_PERIOD"])
+def test_late_pay_counts_towards_the_floors_of_its_shift_and_period(settled) -> None:
+    floor = JOB_FLOOR.replace("ENGAGED", "ONLINE").replace("JOB", settled).replace("4800", "9000")
+    taxi = Taxi(f'{floor}\npay_period.length = "604800s"').travel()
+    taxi.desk("cancel_job")
+    taxi.meter(1100)
+    taxi.progress("COMPLETED", occurred_time=timestamp(taxi.now))
+    taxi.desk("accept_report")
+    taxi.do(Command(GoOfflineRequest(courier_id="bo")))
+    taxi.wait(8 * 86_400)
+    assert taxi.books() == books(owed=1100, pay=1500, tax=100)
+
+
+# --- The ledger check
+
+
+def set_fare_alone(job: job_pb.Job, fare: int, code: int) -> None:
+    pay = copy_message(job.pay)
+    prices.set_final_fare(job, fare, code)
+    job.pay.CopyFrom(pay)
+
+
+@pytest.mark.parametrize(
+    ("order", "story", "fault", "violation"),
+    [
+        ({"pays_cash": True}, report_meter_late, (late_reports, "find_meter", lambda _work: None), "recorded fare"),
+        (PARCEL, deliver_after_call_off, (late_reports, "RETURN", None), "cash at the return"),
+        ({"pays_cash": True}, correct_typo, (corrections, "set_final_fare", set_fare_alone), "pay for the final fare"),
+        ({"pays_cash": True}, correct_typo, (corrections, "rebill", lambda *_, **__: types_pb.Postings()), "posted"),
+    ],
+)
+def test_the_ledger_check_finds_a_wrong_correction(order, story, fault, violation, monkeypatch) -> None:
+    monkeypatch.setattr(*fault)
+    taxi = Taxi(**order).travel()
+    story(taxi)
+    assert any(violation in sentence for sentence in check_ledger(taxi.log)[1])
