@@ -272,6 +272,11 @@ def late_reports(market: Market) -> Iterable[InterruptedJob]:
     return market.state.reported_late.values()
 
 
+def has_late_report(market: Market, job_id: str, courier_id: str) -> bool:
+    """Return whether a report of a courier about a job waits for an operator."""
+    return (job_id, courier_id) in market.state.reported_late
+
+
 def cash_differences(market: Market) -> Iterable[events_pb.CashReported]:
     """Return the last day's cash reports whose amount differs from the amount due."""
     return market.state.cash_differences.values()

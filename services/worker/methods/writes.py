@@ -1,7 +1,7 @@
 """The generic handler of write RPCs: submit the request as a command, and fill the response from the market.
 
 A method needs a handler of its own only if its command needs data from the SQL projections, or if its response has a
-field that is neither an id nor a message in LOOKUPS.
+field that is not an id, ``waits_for_desk`` or a message in LOOKUPS.
 """
 
 from __future__ import annotations
@@ -63,6 +63,8 @@ LOOKUPS: Mapping[str, Lookup] = {
 }
 # The requests that need an id for the job or series that they create.
 _CREATING_REQUESTS = (PlaceJobRequest, QuoteJobRequest, CreateSeriesRequest)
+# The response field that tells a courier that their request about a job is kept as a late report.
+_WAITS_FOR_DESK = "waits_for_desk"
 
 
 def is_ordinary(method: MethodDescriptor) -> bool:
@@ -76,7 +78,7 @@ def _can_fill(field: FieldDescriptor) -> bool:
         return False
     if field.message_type:
         return field.message_type.name in LOOKUPS
-    return bool(field.name.endswith("_id"))
+    return bool(field.name.endswith("_id") or field.name == _WAITS_FOR_DESK)
 
 
 def random_id(market_id: str) -> str:
@@ -105,7 +107,7 @@ async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]
     """Submit the request of a call, and respond once its events are durable.
 
     Args:
-        response_class: The type of the response. Each of its fields is a message in LOOKUPS, or an id.
+        response_class: The type of the response, whose fields are messages in LOOKUPS, ids, or ``waits_for_desk``.
         runtime: The market.
         call: The call, with its request and its caller.
 
@@ -120,6 +122,9 @@ async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]
         affected_id = market.find_subject(command.request_key) or ""
 
         for name, lookup in _list_response_fields(response.DESCRIPTOR):
+            if name == _WAITS_FOR_DESK:
+                setattr(response, name, queries.has_late_report(market, call.request.job_id, call.request.courier_id))
+                continue
             if lookup is None:  # the field is an id
                 setattr(response, name, affected_id)
                 continue

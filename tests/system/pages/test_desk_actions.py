@@ -120,6 +120,23 @@ async def test_a_job_is_handed_over_and_completed_for_its_courier(desk, screen, 
     cy.cut()
 
 
+async def test_the_fare_of_a_ride_is_corrected_to_what_was_paid(desk, screen, name, here) -> None:
+    bo = await desk.courier(name, here)
+    job = await desk.job(f"{name}-zoe", here, kind="JOB_KIND_RIDE", pays_cash=True)
+    await bo.accept((await bo.offer()).offer_id)
+    await bo.report(job.job_id, "PICKED_UP")
+    await bo.report(job.job_id, "COMPLETED")
+    await desk.open(screen, f"?job={job.job_id}")
+    await confirm(await act(screen, "Correct the cash", **{"Cash taken": "2"}))
+
+    form = await act(screen, "Correct the fare")
+    await expect(form.get_by_label("Fare in USD")).to_have_value("2.00")
+    await expect(form.locator(".effects")).to_contain_text("the fare is $2.00")
+    await confirm(form)
+    await bo.until(lambda message: "corrected the fare" in message.notice.text)
+    bo.cut()
+
+
 async def test_an_ended_job_is_corrected_and_its_tracking_link_follows_the_new_job(desk, screen, name, here) -> None:
     bo = await desk.courier(name, here)
     job = await desk.job(f"{name}-zoe", here, kind="JOB_KIND_DELIVERY", collect_minor_units=3500)

@@ -17,12 +17,16 @@ from google.protobuf import symbol_database
 from google.protobuf.json_format import Parse, ParseDict
 
 from dispatcher.core.errors import OlderDatabase
+from dispatcher.core.messages import copy_message
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, open_pool
 from dispatcher.log.tree.checkpoints import open_checkpoint
 from dispatcher.log.tree.leaves import LogTree
 from dispatcher.log.tree.merkle import check_consistency
 from dispatcher.log.tree.receipts import check_receipt
+from dispatcher.market import queries
+from dispatcher.market.payments.rebilling import rebill
+from dispatcher.market.state.market import MarketState
 from dispatcher.money.ledger_check import check_ledger
 from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Server
 from gig.v1.courier_service_pb2 import ReportLocationsRequest
@@ -224,6 +228,20 @@ async def test_the_hold_can_be_released_and_the_ride_finished(directory: Directo
     ledger, _ = check_ledger(events)
     assert (ledger.workers["cy"], ledger.workers["di"]) == (577, 577 + 690)
     assert violations(events) == []
+
+
+@every_version
+async def test_a_new_bill_of_an_unchanged_completed_job_posts_nothing(directory: Directory) -> None:
+    async with directory.server():  # it upgrades the log
+        pass
+
+    harness = MarketHarness.after(await directory.events())
+    state = MarketState(policy=queries.policy(harness.market))
+    pasts = [harness.read_past(event.job_completed.job_id) for event in harness.log if event.HasField("job_completed")]
+    unheld = [past for past in pasts if not past.job.money.held_minor_units]
+    assert unheld
+    for past in unheld:
+        assert not rebill(state, copy_message(past.job), past.events).legs
 
 
 @every_version
