@@ -205,7 +205,7 @@ _APPLIERS: dict[str, Callable[[MarketState, Event], None]] = require_exhaustive(
         "signed_out": people.signed_out,
         "operator_acted": operations.operator_acted,
         "job_refunded": operations.ended_job_changed,
-        "job_corrected": operations.ended_job_changed,
+        "job_corrected": operations.job_corrected,
         "lost_job_completed": operations.lost_job_completed,
         "cash_reported": jobs.cash_reported,
         "work_reported_late": jobs.work_reported_late,

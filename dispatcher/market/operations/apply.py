@@ -115,11 +115,7 @@ def _record_adjustment(state: MarketState, event: Event) -> None:
 
 def lost_job_completed(state: MarketState, event: Event) -> None:
     body = event.lost_job_completed
-    ended_job_changed(state, event)
-    for report in body.cash_differences:
-        difference = events_pb.CashReported(job_id=body.job.job_id, report=report)
-        state.cash_differences[difference.job_id, report.stop] = difference
-
+    job_corrected(state, event)
     if interrupted := state.find_interrupted_job(body.job.job_id, body.courier_id):
         interrupted.recorded.extend(body.reports)
         _end_wait(state, interrupted, event)
@@ -140,7 +136,20 @@ def ended_job_changed(state: MarketState, event: Event) -> None:
     if job is not None:
         job.CopyFrom(new_job)
 
-    for review in state.reviews.values() if new_job.superseded_hold_ids else ():
+
+def job_corrected(state: MarketState, event: Event) -> None:
+    """Replace the record of a job, list the cash that differs from its bill, and update the reviews of its holds."""
+    body = event_body(event)
+    new_job = body.job
+    ended_job_changed(state, event)
+    for report in body.cash_differences:
+        difference = events_pb.CashReported(job_id=body.job.job_id, report=report)
+        state.cash_differences[difference.job_id, report.stop] = difference
+
+    if not new_job.superseded_hold_ids:
+        return
+
+    for review in state.reviews.values():
         held_lines = len(review.held_pay) + len(review.held_charges)
         drop_superseded_lines(review, new_job)
         if len(review.held_pay) + len(review.held_charges) < held_lines:

@@ -7,7 +7,7 @@ from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import clear_fields, copy_message
 from dispatcher.core.times import duration_us, known_end_us, timestamp, timestamp_us
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.cash import take_cash
+from dispatcher.market.job_model.cash import differs_from_due, take_cash
 from dispatcher.market.job_model.orders import to_job_spec
 from dispatcher.market.job_model.stops import FIRST, LAST, get_dropoff, get_stop
 from dispatcher.market.jobs.decide import place_new
@@ -110,7 +110,7 @@ def correct_fare(state: MarketState, request: InterveneRequest, context: Context
     if not request.correction.HasField("fare_minor_units"):
         raise InvalidField("correction.fare_minor_units", "is required: enter the final fare of the ride")
     if job.kind != types_pb.JOB_KIND_RIDE or job.state != lifecycle.COMPLETED:
-        text = f"job {job.job_id!r} is not a completed ride: refund it, or add a charge"
+        text = f"job {job.job_id!r} is not a completed ride: correct its cash, refund it, or add a charge"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     if fare == old_fare:
         raise InvalidField("correction.fare_minor_units", "is the fare of this ride already", "NOTHING_TO_CORRECT")
@@ -119,7 +119,16 @@ def correct_fare(state: MarketState, request: InterveneRequest, context: Context
     record_intervention(
         context, request.kind, request, **get_job_fields(job), fare_minor_units=fare, earlier_fare_minor_units=old_fare
     )
-    _draft_new_bill(state, job, history, context)
+    dropoff = _draft_new_bill(state, job, history, context).stops[LAST]
+
+    if differs_from_due(dropoff.cash_taken):  # the cash may have the same typo
+        context.events[LAST].job_corrected.cash_differences.add(
+            courier_id=job.courier_id,
+            stop=dropoff.stop_id,
+            step=COMPLETED,
+            cash=dropoff.cash_taken,
+            time=timestamp(context.now_us),
+        )
     return job.job_id
 
 

@@ -470,7 +470,7 @@ def correct_cash(
 def correct_fare(
     batch: Batch, fare: Annotated[str, typer.Option(help="The final fare, without expenses and tips, such as 9.00.")]
 ) -> None:
-    """Correct the fare of completed rides. The pay follows in proportion, and the ledger gets the difference."""
+    """Correct the fare of completed rides. The pay follows in proportion. If the cash is wrong too, correct it next."""
     correction = {"fare_minor_units": _parse_amount_or_zero(batch, fare, "--fare")}
     batch.intervene(transparency_pb.INTERVENTION_KIND_CORRECT_FARE, correction=correction)
 

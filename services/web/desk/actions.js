@@ -469,7 +469,7 @@ export async function giveProposed({ jobIds, courierId, name }) {
  * @param {About} about
  */
 export function settlingButtons(need, about) {
-  const { TRY_AGAIN, RETURN_GOODS, HAND_OVER_JOB, CORRECT_FARE, ADD_CHARGE } = JOB_ACTIONS;
+  const { TRY_AGAIN, RETURN_GOODS, HAND_OVER_JOB, CORRECT_FARE, CORRECT_CASH, ADD_CHARGE } = JOB_ACTIONS;
   const [{ courierId, state }] = about.jobs;
   const jobIds = jobsOf(need);
   const all = { ...about, title: jobIds.map(jobNumber).join(" "), jobs: jobIds.map((jobId) => ({ jobId, state })) };
@@ -492,7 +492,7 @@ export function settlingButtons(need, about) {
     case "lost_contact":
       return actionButtons({ title: nameOf(courierId), courier: { courierId } }, { HAND_OVER_ROUTE });
     case "cash_difference":
-      return actionButtons(about, { CORRECT_FARE, MARK_RESOLVED });
+      return actionButtons(about, { CORRECT_FARE, CORRECT_CASH, MARK_RESOLVED });
     case "failed_ride":
       return actionButtons(about, { ADD_CHARGE, MARK_RESOLVED });
     case "expired_booking":

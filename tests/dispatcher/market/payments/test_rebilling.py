@@ -276,6 +276,7 @@ def test_a_typo_is_corrected_in_any_order(steps, cash) -> None:
     for step in steps:
         actions.get(step, lambda: (taxi.wait(7200), taxi.place("other")))()
     assert taxi.books() == books(pay=770, tip=cash - 1100, cash=cash, tax=100)
+    assert not queries.cash_differences(taxi.market)
 
 
 def test_a_rider_who_has_paid_a_typo_is_owed_the_difference() -> None:
@@ -284,6 +285,7 @@ def test_a_rider_who_has_paid_a_typo_is_owed_the_difference() -> None:
     taxi.complete(11_000)
     taxi.correct_fare(1100)
     assert taxi.books() == books(owed=-9900, pay=770, cash=11_000, tax=100)
+    assert [listed.report.cash.due_minor_units for listed in queries.cash_differences(taxi.market)] == [1100]
 
 
 @pytest.mark.parametrize("is_released_before", [False, True])
