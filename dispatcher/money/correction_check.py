@@ -69,7 +69,8 @@ class CorrectionCheck:
                 if earlier_pay := self._handover_pays.pop((job_id, body.courier_id), 0):
                     self._pays[job_id, body.courier_id] -= earlier_pay
 
-        if isinstance(body, events_pb.LostJobCompleted) and body.courier_id == body.job.courier_id:
+        is_late_work = isinstance(body, events_pb.LostJobCompleted) and body.job.HasField("end_time")
+        if is_late_work and body.courier_id == body.job.courier_id:
             for report in body.reports:
                 if report.HasField("meter_minor_units"):
                     self._meters[body.job.job_id] = report.meter_minor_units

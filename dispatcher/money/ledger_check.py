@@ -126,6 +126,8 @@ class LedgerCheck:
             case events_pb.StopChanged():
                 self._fares[body.job.job_id] = body.job.fare.total.minor_units
                 self._pays[body.job.job_id] = body.job.pay.total.minor_units
+            case events_pb.JobHandedOver():  # the last driver enters the taximeter's amount again
+                self._fares[body.job_id] = body.job.fare.total.minor_units
             case events_pb.JobReleased() if body.job_id in self._fares:
                 # The client no longer pays for this courier's detour to a moved pickup.
                 self._fares[body.job_id] -= body.way_fare_minor_units

@@ -309,6 +309,7 @@ def _prorate_line(line: types_pb.PriceLine, share: _Share | None, currency: str)
 MOVED_PICKUP = types_pb.PRICE_LINE_KIND_MOVED_PICKUP
 CALLED_OFF = types_pb.PRICE_LINE_KIND_CALLED_OFF
 METER = types_pb.PRICE_LINE_KIND_METER
+TOP_UP = types_pb.PRICE_LINE_KIND_TOP_UP
 FROM_EARLIER_PRICE = build_reason(types_pb.REASON_CODE_CARRIED_OVER)
 
 

@@ -11,6 +11,7 @@ from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp, timestamp_us
+from dispatcher.market.changes.jobs import resume
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import compute_due_at, differs_from_due, take_cash
 from dispatcher.market.job_model.stops import (
@@ -19,8 +20,11 @@ from dispatcher.market.job_model.stops import (
     LAST,
     find_latest_attempt,
     get_dropoff,
+    get_route,
     get_stop,
+    is_returning,
     to_point,
+    with_route,
 )
 from dispatcher.market.payments.odometer import JITTER_M
 from dispatcher.market.shared.job_checks import get_job_or_past
@@ -28,6 +32,7 @@ from dispatcher.market.shared.late_work import draft_late_reports, find_courier_
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
+from dispatcher.money.prices import TOP_UP
 from dispatcher.policy.defaults import max_cash_minor_units
 from geo.travel.models import scalar_great_circle_m
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -179,6 +184,14 @@ def _replaces_cash(job: job_pb.Job, report: StopReport, progress: courier_pb.Pro
     return (report.cash.minor_units, report.cash.tip_minor_units) != (taken.minor_units, taken.tip_minor_units)
 
 
+def _lowers_top_up(job: job_pb.Job, work: InterruptedJob, report: StopReport) -> bool:
+    """Return whether a courier first reports an earlier end than the one from which the desk's top-up follows."""
+    is_end = (report.stop, report.step) == (job.stops[LAST].stop_id, COMPLETED)
+    is_first = not any(other.courier_id and other.step == COMPLETED for other in work.recorded)
+    has_top_up = job.ended_by == lifecycle.OPERATOR and any(line.kind == TOP_UP for line in job.pay.lines)
+    return is_end and is_first and has_top_up and timestamp_us(report.time) < timestamp_us(job.end_time)
+
+
 def adds_information(earlier: Iterable[StopReport], report: StopReport, progress: courier_pb.Progress) -> bool:
     """Return whether a report says more than the earlier ones: a further step at its stop, or another amount."""
     matches = [other for other in earlier if other.stop == report.stop and other.step in (report.step, COMPLETED)]
@@ -217,8 +230,11 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
 
     progress = name_former_stop(job, progress, context, offset_us)
     reported_job = view_as_reported(job, work)
+    if job.follow_up.called_off_by and is_returning(job) and progress.stop == get_route(job)[:LAST][LAST].stop_id:
+        reported_job = with_route(resume(reported_job), get_route(job)[:LAST])  # the fare was due at that door
+
     report = build_stop_report(state, reported_job, courier_id, progress, at_us, "progress")
-    is_new = adds_information(work.recorded, report, progress)
+    is_new = adds_information(work.recorded, report, progress) or _lowers_top_up(job, work, report)
     is_new |= reported_job is not job and _replaces_cash(job, report, progress)
 
     if job.job_id in state.couriers[courier_id].job_ids:

@@ -14,19 +14,18 @@ from dispatcher.market.jobs.decide import place_new
 from dispatcher.market.jobs.progress import compute_job_top_up
 from dispatcher.market.jobs.reports import COMPLETED, build_stop_report
 from dispatcher.market.payments.rebilling import History, get_job_with_history, rebill
+from dispatcher.market.payments.settlement import hold_new_bill
 from dispatcher.market.shared.interventions import get_job_fields, record_intervention
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.money import ledger
-from dispatcher.money.prices import append_line, remove_lines, set_final_fare
+from dispatcher.money.prices import TOP_UP, append_line, remove_lines, set_final_fare
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.operations_service_pb2 import InterveneRequest
-
-TOP_UP = types_pb.PRICE_LINE_KIND_TOP_UP
 
 
 def _get_ended_job(state: MarketState, context: Context) -> tuple[job_pb.Job, History]:
@@ -119,8 +118,10 @@ def correct_fare(state: MarketState, request: InterveneRequest, context: Context
     record_intervention(
         context, request.kind, request, **get_job_fields(job), fare_minor_units=fare, earlier_fare_minor_units=old_fare
     )
-    dropoff = _draft_new_bill(state, job, history, context).stops[LAST]
+    acted = context.events[LAST].operator_acted
+    job = _draft_new_bill(state, job, history, context)
 
+    dropoff = job.stops[LAST]
     if differs_from_due(dropoff.cash_taken):  # the cash may have the same typo
         context.events[LAST].job_corrected.cash_differences.add(
             courier_id=job.courier_id,
@@ -129,6 +130,7 @@ def correct_fare(state: MarketState, request: InterveneRequest, context: Context
             cash=dropoff.cash_taken,
             time=timestamp(context.now_us),
         )
+    hold_new_bill(state, job, acted.postings, context, checks_meter=False)
     return job.job_id
 
 
@@ -144,7 +146,7 @@ def reprice_ended_job(
         code: Who has set that fare.
         end_us: When the job really ended, in market time, if that is newly known. Otherwise its pay floor stays.
     """
-    keeps_floor = not end_us and any(line.kind == TOP_UP for line in job.pay.lines)
+    was_topped_up = any(line.kind == TOP_UP for line in job.pay.lines)
     old_pay = job.pay.total.minor_units
     remove_lines(job.pay, TOP_UP)
 
@@ -154,11 +156,12 @@ def reprice_ended_job(
             cash.due_minor_units = max(cash.due_minor_units + fare - job.fare.total.minor_units, 0)
         set_final_fare(job, fare, code)
 
-    if keeps_floor:
-        shortfall = max(old_pay - job.pay.total.minor_units, 0)
-        append_line(job.pay, types_pb.PriceLine(kind=TOP_UP, minor_units=shortfall, why=ledger.CORRECTION))
-    elif top_up := compute_job_top_up(state, job, end_us or timestamp_us(job.end_time)):
-        append_line(job.pay, top_up)
+    top_up = compute_job_top_up(state, job, end_us or timestamp_us(job.end_time)) or types_pb.PriceLine()
+    # The market may have had other floors at the job's end. Its floor was its pay if it was topped up, and else lower.
+    shortfall = max(old_pay - job.pay.total.minor_units, 0)
+    if not end_us and (was_topped_up or top_up.minor_units > shortfall):
+        top_up = types_pb.PriceLine(kind=TOP_UP, minor_units=shortfall, why=ledger.CORRECTION)
+    append_line(job.pay, top_up)
 
 
 # --- Charges

@@ -29,8 +29,14 @@ from dispatcher.market.jobs.progress import get_previous_step_us
 from dispatcher.market.jobs.reports import ARRIVED, COMPLETED, FAILED
 from dispatcher.market.operations.corrections import reprice_ended_job
 from dispatcher.market.operations.decide import end_now
-from dispatcher.market.payments.rebilling import History, get_job_with_history, iter_interventions, rebill
-from dispatcher.market.payments.settlement import hold_unproven_fare
+from dispatcher.market.payments.rebilling import (
+    History,
+    get_job_with_history,
+    iter_interventions,
+    rebill,
+    sum_courier_cash,
+)
+from dispatcher.market.payments.settlement import hold_new_bill
 from dispatcher.market.shared.interventions import get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import get_job_or_past
 from dispatcher.market.shared.late_work import find_courier_part, find_meter, is_about_bill, list_waiting_expenses
@@ -113,10 +119,13 @@ def _end_if_delivered(
     """Cancel an open job if a waiting report says that it was delivered, so that nobody delivers it again.
 
     Raises:
-        WrongState: The client or the courier has been erased.
+        WrongState: The client or the courier has been erased, or the delivery has been taken back.
     """
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(late_work.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
+    if job.outcome == job_pb.JOB_OUTCOME_TAKEN_BACK:
+        text = f"job {job.job_id!r} has been taken back: refuse the report, and correct the cash or adjust the pay"
+        raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
     reported_steps = [(report.stop, report.step) for report in late_work.waiting]
     if job.state not in lifecycle.TERMINAL and (job.stops[LAST].stop_id, COMPLETED) in reported_steps:
@@ -175,7 +184,7 @@ def accept_reports(
         acted.postings.MergeFrom(rebill(state, body.job, history, only_cash=not has_new_bill))
     body.cash_differences.extend(_find_cash_differences(state, body, late_work, context.now_us))
     if has_new_bill:
-        hold_unproven_fare(state, body.job, acted.postings, context)
+        hold_new_bill(state, body.job, acted.postings, context, checks_meter=True)
 
 
 def _update_prices(
@@ -228,10 +237,6 @@ def _take_late_cash(
 
     postings = types_pb.Postings()
     for stop_id, report in reports.items():
-        if stop_id in corrected_ids:
-            report.cash.minor_units = get_stop(job, stop_id).cash_taken.minor_units
-            continue
-
         # Nothing is due at a return, so any cash there is this door's, from a completion that named no stop.
         if stop_id == dropoff.stop_id and report.step == COMPLETED and report.courier_id == job.courier_id:
             for stop in job.stops:
@@ -239,7 +244,13 @@ def _take_late_cash(
                     no_cash = StopReport(courier_id=report.courier_id, stop=stop.stop_id)
                     postings.MergeFrom(take_cash(job, no_cash, stop.cash_taken.minor_units))
 
+        if stop_id in corrected_ids:
+            report.cash.minor_units = get_stop(job, stop_id).cash_taken.minor_units
+            continue
+
         booked_cash = old_reports[stop_id].cash.minor_units if stop_id in old_reports else 0
+        if history:  # the stop can also have the cash of another courier
+            booked_cash = min(booked_cash, sum_courier_cash(history, report.courier_id))
         if booked_cash or report.cash.minor_units or report.cash.due_minor_units:
             postings.MergeFrom(take_cash(job, report, booked_cash))
     return postings
@@ -253,15 +264,16 @@ def _find_cash_differences(
     Also yield a drop-off that the driver has moved without a taximeter amount, because only an operator can price it.
     """
     job = body.job
-    steps = {report.stop: report.step for report in body.reports}
+    reported_ids = {report.stop for report in body.reports}
     is_unpriced = find_meter(late_work) is None and any(report.ends_here for report in body.reports)
 
     for stop in job.stops:
-        listed = state.cash_differences.get((job.job_id, stop.stop_id))
+        is_listed = (job.job_id, stop.stop_id) in state.cash_differences
         ends_here = is_unpriced and stop.stop_id == job.stops[LAST].stop_id
-        if ends_here or (differs_from_due(stop.cash_taken) and (listed or stop.stop_id in steps)):
+        if ends_here or (differs_from_due(stop.cash_taken) and (is_listed or stop.stop_id in reported_ids)):
             yield StopReport(
-                courier_id=body.courier_id if listed is None else listed.report.courier_id,
+                # The stop's reason is in the words of the job's courier, whose erasure has to find it.
+                courier_id=job.courier_id if stop.cash_taken.reason else body.courier_id,
                 stop=stop.stop_id,
                 step=FAILED if stop.state == job_pb.STOP_STATE_FAILED else COMPLETED,
                 cash=stop.cash_taken,

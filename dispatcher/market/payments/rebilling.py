@@ -18,6 +18,7 @@ from dispatcher.market.shared.review_procedure import holds_money
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
 from dispatcher.money import ledger
+from dispatcher.money.accounts import COURIER_CASH
 from dispatcher.money.prices import sum_surge
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -73,17 +74,25 @@ def rebill(state: MarketState, job: job_pb.Job, history: History, *, only_cash: 
     postings = types_pb.Postings(currency_code=job.fare.total.currency_code)
     tax_basis_points = _find_tax_rate(state, history)
 
+    old_fare = job.money.fare_minor_units
     if not only_cash:
-        old_fare = job.money.fare_minor_units
         postings.MergeFrom(_rebill_prices(job, history, tax_basis_points))
-        postings.MergeFrom(_rebill_refunds(job, history, old_fare))
         _supersede_holds(state, job, history)
 
     if job.kind == types_pb.JOB_KIND_RIDE and job.state == lifecycle.COMPLETED:
         postings.MergeFrom(_rebill_cash_tip(job, history))
     elif job.kind == types_pb.JOB_KIND_RIDE and job.state == lifecycle.FAILED:
         postings.MergeFrom(_rebill_cash_fare(job, history, tax_basis_points))
+
+    postings.MergeFrom(_rebill_refunds(job, history, old_fare))
     return postings
+
+
+def sum_courier_cash(history: History, courier_id: str) -> int:
+    """Return how much cash a courier has taken for a job."""
+    transfers = (transfer for postings in _iter_postings(history) for transfer in postings.transfers)
+    own_cash = (COURIER_CASH, courier_id)
+    return -sum(transfer.minor_units for transfer in transfers if (transfer.account, transfer.holder_id) == own_cash)
 
 
 def _iter_postings(history: History) -> Iterator[types_pb.Postings]:
@@ -222,7 +231,13 @@ def _rebill_cash_fare(ride: job_pb.Job, history: History, tax_basis_points: int)
             if leg.why.code != types_pb.REASON_CODE_PAID_IN_CAR:
                 other_charges -= leg.minor_units
 
-    fare = max(compute_fare_paid(ride), other_charges)
+    added_charges = sum(
+        line.minor_units
+        for event in history
+        if event.operator_acted.intervention.kind == transparency_pb.INTERVENTION_KIND_ADD_CHARGE
+        for line in ledger.to_price_lines(event.operator_acted.postings, ledger.CLIENT)
+    )
+    fare = max(compute_fare_paid(ride) - added_charges, other_charges)
     postings = ledger.build_cash_fare_postings(ride, charged, fare, tax_basis_points)
     ledger.add_to_totals(ride.money, postings)
     return postings

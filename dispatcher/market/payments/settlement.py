@@ -31,7 +31,7 @@ from dispatcher.market.payments.wages import drop_job_pay
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.money import floors, ledger
-from dispatcher.money.prices import METER, Waiting, compute_pay_share, count_follow_up
+from dispatcher.money.prices import METER, TOP_UP, Waiting, compute_pay_share, count_follow_up
 from dispatcher.money.tariffs import BASIS_POINTS, MAX_SUM, div_round_half_up
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -120,16 +120,28 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 # --- Jobs
 
 
-def hold_unproven_fare(state: MarketState, job: job_pb.Job, postings: types_pb.Postings, drafts: Drafts) -> None:
-    """Check the taximeter's amount of a ride that was billed again, as if an operator had completed it.
+def hold_new_bill(
+    state: MarketState, job: job_pb.Job, postings: types_pb.Postings, drafts: Drafts, *, checks_meter: bool
+) -> None:
+    """Hold what an operator's new bill does not vouch for: a top-up that was held before, and a high meter amount.
 
-    Held money is reversed in the ``postings`` and in the job's totals, in place.
+    Args:
+        state: The market.
+        job: The completed job. Its totals change in place.
+        postings: The difference to the new bill. Held money is reversed in it, in place.
+        drafts: Receives the flag and its review.
+        checks_meter: False if the operator has set the fare.
     """
     pay_lines = [] if job.paid_by_hour else list(map(copy_message, job.pay.lines))
     bill = _Bill(pay_lines, list(map(copy_message, job.fare.lines)), Hold(job.courier_id, job))
-    _check_final_fare(bill, job, Finding(1.0), cash_fare=0)
 
-    if state.phones is not None and bill.hold.charges:
+    released_top_up = sum(leg.minor_units for leg in postings.legs if leg.held and leg.line == TOP_UP)
+    if bill.withhold(released_top_up, 0, TOP_UP):
+        _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_ODOMETER, 0)
+    if checks_meter:
+        _check_final_fare(bill, job, Finding(1.0), cash_fare=0)
+
+    if state.phones is not None and (bill.hold.pay or bill.hold.charges):
         held = types_pb.Postings()
         draft_hold(state, bill.hold, held, drafts.now_us, drafts)
         ledger.record(job.money, held)

@@ -336,7 +336,72 @@ def test_an_hourly_driver_gets_no_pay_from_a_new_bill() -> None:
     assert taxi.books() == books(owed=-1100, cash=2200, tax=100)
 
 
+@pytest.mark.parametrize("is_late_meter", [False, True])
+def test_a_new_bill_holds_a_top_up_again(is_late_meter) -> None:
+    taxi = Taxi(JOB_FLOOR)
+    taxi.progress("PICKED_UP")
+    taxi.stay(4 * 3600)
+    taxi.progress("COMPLETED")
+    assert taxi.books() == books(owed=1000, pay=1000, tax=91, held=4 * 4800 - 1000)
+
+    if is_late_meter:
+        taxi.meter(990)
+        taxi.desk("accept_report")
+    else:
+        taxi.correct_fare(990)
+    assert taxi.books() == books(owed=990, pay=1000, tax=90, held=4 * 4800 - 1000)
+
+
+def test_a_floor_that_is_introduced_after_a_ride_does_not_raise_its_pay() -> None:
+    taxi = Taxi().travel()
+    taxi.progress("COMPLETED")
+    taxi.do(
+        Command(
+            SetPolicyRequest(policy=policy.apply_changes(queries.policy(taxi.market), JOB_FLOOR), operator_id="olu")
+        )
+    )
+    taxi.correct_fare(990)
+    assert taxi.books()["pay"] <= 700
+
+
+def test_the_phones_earlier_end_replaces_the_top_up_of_the_desk() -> None:
+    taxi = Taxi(JOB_FLOOR).travel()
+    end_time = timestamp(taxi.now)
+    taxi.wait(1800)
+    taxi.desk("complete_job")
+    taxi.progress("COMPLETED", occurred_time=end_time)
+    taxi.desk("accept_report")
+    assert taxi.books() == books(owed=1000, pay=800, tax=91)
+
+
 # --- Failed rides and call-offs
+
+
+def test_the_cash_of_a_failed_ride_pays_an_added_charge_and_takes_its_refund_with_it() -> None:
+    taxi = Taxi(pays_cash=True)
+    taxi.progress("PICKED_UP")
+    taxi.desk("cancel_job")
+    taxi.desk("add_charge", correction={"charge_minor_units": 330})
+    taxi.correct_cash(880)
+    assert taxi.books() == books(pay=700, cash=880, tax=80)
+
+    taxi.desk("refund", refund_minor_units=550)
+    taxi.correct_cash(330)
+    assert taxi.books() == books(pay=700, cash=330, tax=30)
+
+
+def test_a_late_delivery_after_a_call_off_collects_the_cash_fare_and_cannot_follow_a_take_back() -> None:
+    taxi = Taxi(pays_cash=True, **PARCEL).travel()
+    taxi.desk("cancel_job")
+    taxi.progress("COMPLETED", stop=DROPOFF_ID)
+    taxi.desk("accept_report")
+    assert taxi.books() == books(pay=700, cash=3000, tax=91)
+
+    taxi.complete(2600, stop=DROPOFF_ID)
+    taxi.desk("take_back_delivery")
+    with pytest.raises(WrongState, match="taken back"):
+        taxi.desk("accept_report")
+    assert taxi.books() == books()
 
 
 @pytest.mark.parametrize(
