@@ -8,7 +8,6 @@ and ``stop_times``).
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from functools import cache
 
 from google.protobuf.timestamp_pb2 import Timestamp
 
@@ -125,13 +124,12 @@ def fill_accepted_times(
     stops = _list_open_stops(state, offer, set(answer.job_ids))
     here = state.columns.last_point(state.courier_index[offer.courier_id])
 
-    @cache  # the clients of a tour see the same few positions
-    def compute_times_from(point: Point) -> dict[StopKey, int]:
-        return _compute_plan_times(state, courier, stops, point, now_us)
-
+    times_by_point: dict[Point, dict[StopKey, int]] = {}  # the clients of a tour see the same few positions
     for job_id in answer.job_ids:
         position = disclose_position(state, offer.courier_id, job_id, here, is_next=stops[0].key.job_id == job_id)
-        plan_times = compute_times_from(position.point)
+        if position.point not in times_by_point:
+            times_by_point[position.point] = _compute_plan_times(state, courier, stops, position.point, now_us)
+        plan_times = times_by_point[position.point]
 
         pickup = state.visits[job_id][FIRST].key
         dropoff = state.visits[job_id][LAST].key
