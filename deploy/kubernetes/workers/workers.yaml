@@ -98,6 +98,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           # One processor for the markets, and one for the processes that match jobs to couriers.
+          # A market with 30,000 rides per hour needs 8Gi: see "Memory" in docs/cluster.md.
           resources:
             requests:
               cpu: "2"
