@@ -32,6 +32,7 @@ from dispatcher.market.job_model.stops import (
     get_order_fields,
     get_route,
     get_route_points,
+    is_returning,
     to_point,
     to_stop_key,
     with_route,
@@ -344,6 +345,13 @@ def resume(job: job_pb.Job) -> job_pb.Job:
     remove_lines(resumed_job.fare, CALLED_OFF)
     clear_fields(resumed_job.follow_up, ("called_off_by", "fault"))
     return resumed_job
+
+
+def remove_call_off(job: job_pb.Job) -> job_pb.Job:
+    """Return a delivery that was called off with its former fare and without its return, or else the job itself."""
+    if not (job.follow_up.called_off_by and is_returning(job)):
+        return job
+    return with_route(resume(job), get_route(job)[:LAST])
 
 
 def limit_prices(job: job_pb.Job, new_job: job_pb.Job, *, keeps_fare: bool) -> None:

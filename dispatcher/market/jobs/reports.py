@@ -11,7 +11,7 @@ from dispatcher.core import money
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp, timestamp_us
-from dispatcher.market.changes.jobs import resume
+from dispatcher.market.changes.jobs import remove_call_off
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import compute_due_at, differs_from_due, take_cash
 from dispatcher.market.job_model.stops import (
@@ -20,11 +20,8 @@ from dispatcher.market.job_model.stops import (
     LAST,
     find_latest_attempt,
     get_dropoff,
-    get_route,
     get_stop,
-    is_returning,
     to_point,
-    with_route,
 )
 from dispatcher.market.payments.odometer import JITTER_M
 from dispatcher.market.shared.job_checks import get_job_or_past
@@ -230,8 +227,9 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
 
     progress = name_former_stop(job, progress, context, offset_us)
     reported_job = view_as_reported(job, work)
-    if job.follow_up.called_off_by and is_returning(job) and progress.stop == get_route(job)[:LAST][LAST].stop_id:
-        reported_job = with_route(resume(reported_job), get_route(job)[:LAST])  # the fare was due at that door
+    resumed_job = remove_call_off(reported_job)
+    if progress.stop == resumed_job.stops[LAST].stop_id:  # the fare was due at that door
+        reported_job = resumed_job
 
     report = build_stop_report(state, reported_job, courier_id, progress, at_us, "progress")
     is_new = adds_information(work.recorded, report, progress) or _lowers_top_up(job, work, report)

@@ -9,7 +9,7 @@ from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import known_end_us, timestamp, timestamp_us
 from dispatcher.market.changes.follow_ups import choose_follow_up
-from dispatcher.market.changes.jobs import resume
+from dispatcher.market.changes.jobs import remove_call_off
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import differs_from_due, take_cash
 from dispatcher.market.job_model.stops import (
@@ -23,7 +23,6 @@ from dispatcher.market.job_model.stops import (
     get_route,
     get_stop,
     is_returning,
-    with_route,
 )
 from dispatcher.market.jobs.progress import get_previous_step_us
 from dispatcher.market.jobs.reports import ARRIVED, COMPLETED, FAILED
@@ -320,14 +319,12 @@ def _build_remaining_postings(
 
 def _undo_call_off(job: job_pb.Job, new_reports: dict[int, StopReport]) -> job_pb.Job:
     """Return a job without its return and with its former fare, if the reports deliver all that was called off."""
-    if not (job.follow_up.called_off_by and is_returning(job)):
-        return job
-
-    route = get_route(job)[:LAST]
+    resumed_job = remove_call_off(job)
+    route = get_route(resumed_job)
     delivered_ids = {stop_id for stop_id, report in new_reports.items() if report.step == COMPLETED}
     if any(stop.stop_id not in delivered_ids for stop in (route[LAST], *find_unretried_stops(route))):
         return job
-    return with_route(resume(job), route)
+    return resumed_job
 
 
 def _end_stops(
