@@ -36,7 +36,8 @@ class Disk:
         size = free = 0
         with suppress(OSError):  # a backup that fails reports a missing folder
             size, _, free = shutil.disk_usage(self.folder)
-        self.free_bytes, self.size_bytes = free, size
+        self.free_bytes = free
+        self.size_bytes = size
 
     async def keep_measuring(self) -> None:
         """Update the sizes periodically, until cancelled."""
