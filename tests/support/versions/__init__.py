@@ -4,6 +4,7 @@ Each server ran in the year 2100, so a server continues from the last event what
 
 - database.sql.gz and files.zip: a data directory, as the output of pg_dump and its other files.
 - expected.json and receipt.json: what that server reported, and Bo's receipt.
+- backup.zip: the folder that the same version's `gig backup` wrote from that data directory.
 
 In 0.3.0, Bo has done two jobs, and Wes one by the hour. Cy has a job in progress, Rae has reserved one, and one is
 queued. converted.sql.gz, converted.json and accounts.log.gz are a database and a log that 0.3.0 converted from an

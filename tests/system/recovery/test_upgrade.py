@@ -1,4 +1,4 @@
-"""Data directories of released versions keep working. An older database is refused, and left as it is."""
+"""Data directories and backups of released versions keep working. An older database is refused, and left as it is."""
 
 from __future__ import annotations
 
@@ -46,6 +46,7 @@ from tests.support.clients import next_of
 from tests.support.kit import THERE, MarketHarness
 from tests.support.logs import violations
 from tests.support.market.scheduling import confirm, until_pickup
+from tests.support.market_folder import MarketFolder
 from tests.support.versions import V0_3_0, V0_4_0, load_dump
 from tests.system.in_process import NO_LIMITS, ServerTask, new_database
 
@@ -264,6 +265,27 @@ async def test_the_receipt_holds_and_no_sealed_field_changes(directory: Director
     for event in (await directory.events())[: new.size]:
         tree.add(event)
     assert tree.root == new.root
+
+
+@every_version
+async def test_a_restored_backup_matches_the_ledger_and_the_receipt(
+    postgres: EmbeddedPostgres, tmp_path: Path, version: str
+) -> None:
+    recorded = VERSIONS[version]
+    expected = json.loads((recorded / "expected.json").read_bytes())
+    shutil.unpack_archive(recorded / "backup.zip", tmp_path / "backup")
+    dsn = await new_database(postgres)
+
+    folder = MarketFolder(tmp_path)
+    await folder.gig("restore", "backup", "--database-url", dsn)
+    await folder.gig("log", "check", "--proof", str(recorded / "receipt.json"), "--database-url", dsn)
+
+    async with await open_pool(dsn, size=1) as pool:
+        events = [event async for event in LogReader(pool, "main").read()]
+
+    ledger, _ = check_ledger(events)
+    assert len(events) == expected["events"]
+    assert {"workers": ledger.workers, "accounts": ledger.accounts} == expected["ledger"]
 
 
 @pytest.mark.parametrize("version", ["0.3.0"])
