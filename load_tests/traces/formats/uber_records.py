@@ -162,7 +162,8 @@ MAX_DURATION_S = 10 * 366 * 86_400
 
 _IS_ONLINE = {"open": True, "enroute": True, "ontrip": True, "on_trip": True, "offline": False}
 # Currency symbols and codes, spaces, and thousands separators that precede a decimal separator.
-_MONEY_FORMATTING = re.compile(r"[A-Z]{0,2}\$|[A-Z]{3}|[\s'\u2019€£¥₹]|,(?=.*\.)|\.(?=.*,)")
+_MONEY_FORMATTING = re.compile(r"[A-Z]{0,2}\$|[A-Z]{3}|zł|[\s'\u2019€£¥₹]|,(?=.*\.)|\.(?=.*,)")
+_GROUPED_INTEGER = re.compile(r"-?[1-9]\d{0,2}(,\d{3})+")
 _DELIVERY_PRODUCT = re.compile("eats|deliver", re.IGNORECASE)
 # The categories and classifications of lines that are not pay. Uber deducts the cash that a driver collected from the
 # payout, but the driver has still earned it.
@@ -244,10 +245,16 @@ class _Parser:
         return PaymentLine(time_us, amount)
 
     def _parse_amount(self, row: Row, name: str) -> int | None:
-        amount = _parse_number(_MONEY_FORMATTING.sub("", row.get(name, "")), -MAX_AMOUNT, MAX_AMOUNT)
+        text = _MONEY_FORMATTING.sub("", row.get(name, ""))
+        minor_units = get_minor_units_per_unit(self.currency)
+        # "1,200" is a decimal only in a currency with three decimal places.
+        if _GROUPED_INTEGER.fullmatch(text) and minor_units < 1000:
+            text = text.replace(",", "")
+
+        amount = _parse_number(text, -MAX_AMOUNT, MAX_AMOUNT)
         if amount is None or row.get("currency", "").upper() not in ("", self.currency):
             return None
-        return int((Decimal(repr(amount)) * get_minor_units_per_unit(self.currency)).to_integral_value(ROUND_HALF_UP))
+        return int((Decimal(repr(amount)) * minor_units).to_integral_value(ROUND_HALF_UP))
 
     def _parse_position(self, row: Row, name: str) -> Position | None:
         """Return a rounded position. Exports write 0, 0 where they have none."""

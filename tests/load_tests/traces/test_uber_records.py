@@ -200,6 +200,18 @@ def test_a_trip_without_a_pickup_time_gets_it_from_its_duration(tmp_path: Path) 
     assert (trip.state, trip.pickup_us, trip.metres) == ("completed", us("2024-01-03T10:10"), 1609.344)
 
 
+@pytest.mark.parametrize(
+    ("currency", "text", "minor_units"),
+    [("JPY", "¥1,200", 1200), ("INR", "₹1,250", 125_000), ("JOD", "1,250", 1250), ("PLN", "12,50 zł", 1250)],
+)
+def test_a_lone_comma_is_read_according_to_the_currency(
+    tmp_path: Path, currency: str, text: str, minor_units: int
+) -> None:
+    header = "status,request_timestamp_utc,currency_code,original_fare_local"
+    archive, _ = read(tmp_path, f'{header}\ncompleted,2022-01-03 10:00,{currency},"{text}"\n')
+    assert archive.workers[0].trips[0].fare == minor_units
+
+
 @pytest.mark.parametrize("text", ["1234.50", "€1,234.50", "1.234,50 €", "EUR 1'234.50", "unknown"])
 def test_a_formatted_fare_is_read_or_reported(tmp_path: Path, text: str) -> None:
     header = "status,request_timestamp_utc,currency_code,original_fare_local"
