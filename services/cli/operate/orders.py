@@ -15,12 +15,14 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.formatting import format_moment, pluralise
 from dispatcher.core.times import timestamp_us
 from dispatcher.pricing.tariffs import get_default_kind
-from gig.client import InvalidRequest
+from gig.client import InvalidRequest, OperatorClient
 from gig.client.messages import new_request_id
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
+from gig.v1.people_service_pb2 import ListProfilesRequest
 from matching.loads import PASSENGER_FIELDS
+from services.backoffice.spreadsheets.cells import tidy
 from services.backoffice.spreadsheets.columns import COLUMNS, find_column_by_field
 from services.backoffice.spreadsheets.orders import ParseContext, parse_job_spec
 from services.cli import options
@@ -73,6 +75,7 @@ def place(
     cells = {key: text for key, text in locals().items() if key in COLUMNS and text}
 
     with server.client(changes=True) as operator:
+        _check_client_id(operator, client)
         policy = operator.policy().policy
         zone = operator.time_zone()
         context = ParseContext(zone, policy.currency_code, timestamp_us(operator.market().time))
@@ -106,6 +109,14 @@ def place(
     else:
         places = f"from {format_place(result.stops[0].place)} to {format_place(result.stops[-1].place)}"
         typer.echo(f"Placed job {result.number} ({result.job_id}) {places}, for {format_price(result.fare.total)}.")
+
+
+def _check_client_id(operator: OperatorClient, client_id: str) -> None:
+    """End the command if --client is a client's name rather than an ID, because that would bill a new account."""
+    profiles = operator.call(ListProfilesRequest(role="client", text=client_id, page_size=500)).profiles
+    matches = [profile.person_id for profile in profiles if tidy(profile.display_name) == tidy(client_id)]
+    if matches and all(profile.person_id != client_id for profile in profiles):
+        fail(f"--client: {client_id!r} is a client's name; use the ID {' or '.join(matches)}", USAGE)
 
 
 def _get_option_name(key: str) -> str:
@@ -156,6 +167,7 @@ def import_jobs(
 
     response = job_service_pb.ImportJobsResponse()
     with server.client(changes=True) as operator:
+        _check_client_id(operator, client)
         zone = operator.time_zone()
         try:
             with show_progress("Checking" if preview else "Importing", 100, every=1) as report:

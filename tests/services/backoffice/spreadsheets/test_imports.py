@@ -389,6 +389,23 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     assert "1 order: 1 changed." in (await gig("import", str(file), "--apply-changes"))[1]
 
 
+async def test_the_commands_reject_a_clients_name_instead_of_billing_a_new_account(market, shop, tmp_path) -> None:
+    target = f"127.0.0.1:{market.port}"
+    token = WALLET.token("operator", "olu")
+    async with AsyncOperatorClient(target, "olu", token) as operator:
+        await operator.call(SetProfileRequest(person_id=shop, display_name="Cheesemonger", roles=["client"]))
+    file = tmp_path / "orders.csv"
+    file.write_bytes(as_csv([HEADER, ["A", HOUSE, SHOP]]))
+
+    for command in ("import", str(file)), ("place", HOUSE, "--pickup", SHOP):
+        arguments = ("job", *command, "--client", "cheesemonger", "--target", target, "--token", token)
+        result = await asyncio.to_thread(CliRunner().invoke, app(), arguments)
+        assert result.exit_code == 2
+        assert f"use the ID {shop}" in result.output
+
+    assert not await placed(market, "cheesemonger")
+
+
 async def test_a_parcel_that_travels_as_express_is_no_difference(market, shop) -> None:
     content = as_csv([["Reference", "Address", "Pickup", "Goods"], ["A", HOUSE, SHOP, "parcel"]])
     assert statuses(await send(market, shop, content) + await send(market, shop, content)) == [PLACED, ALREADY]
