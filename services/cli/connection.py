@@ -144,7 +144,7 @@ class RunningServer:
             with OperatorClient(server, person_id, token) as client:
                 yield client
         except Unavailable as error:
-            if error.reason == "GEOCODER_UNAVAILABLE":
+            if error.reason:  # the server itself has answered
                 fail(error.message, FAILED)
             fail(f"no server responds at {target}: run gig serve, or set --target or GIG_TARGET ({error})", FAILED)
         except NotAuthenticated as error:
