@@ -5,6 +5,7 @@ docs/guides/audit.md describes the columns.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
@@ -92,12 +93,12 @@ class Sample:
         """Return the sample without the offers that meet a condition."""
         kept = self.offers.remove(condition)
         count = len(self.offers) - len(kept)
-        return Sample(kept, {**self.excluded, reason: count}) if count else self
+        return Sample(kept, _add_counts(self.excluded, {reason: count}))
 
     def exclude_marked(self, column: str) -> Sample:
         """Return the sample without the offers that have a reason in this column."""
         counts = dict(self.offers[column].drop_nulls().value_counts().sort(column).iter_rows())
-        return Sample(self.offers.filter(pl.col(column).is_null()), {**self.excluded, **counts})
+        return Sample(self.offers.filter(pl.col(column).is_null()), _add_counts(self.excluded, counts))
 
     def find_shortfall(self, min_couriers: int = MIN_COURIERS) -> str:
         """Return what the sample needs in order to be large enough, or an empty string."""
@@ -106,6 +107,10 @@ class Sample:
 
         couriers = self.offers["courier_id"].n_unique()
         return f"{min_couriers} couriers, but has {couriers}" if couriers < min_couriers else ""
+
+
+def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str, int]:
+    return dict(Counter(first) + Counter(second))
 
 
 def add_history(rows: pl.DataFrame, offers: pl.DataFrame) -> pl.DataFrame:

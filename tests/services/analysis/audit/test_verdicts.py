@@ -109,3 +109,15 @@ def test_frequent_additive_surge_is_not_a_rising_take_rate(pass_through: float) 
         pay_minor_units=pl.col("pay_minor_units") + 10 * pass_through * surge,
     )
     assert research.audit(offers).findings["rising_take_rate"].effect == pytest.approx(0, abs=0.05)
+
+
+def test_the_same_reason_in_both_exclusion_columns_is_added_up() -> None:
+    offers, candidates = simulate("minimum")
+    offers = offers.with_columns(
+        excluded=pl.when(pl.col("offer_id") >= 880).then(pl.lit("manual")),
+        excluded_from_dispatch=pl.when(pl.col("offer_id") == 500).then(pl.lit("manual")),
+    )
+
+    findings = research.audit(offers, candidates=candidates).findings
+
+    assert findings["priority_by_rating"].excluded["manual"] == 21
