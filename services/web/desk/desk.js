@@ -19,7 +19,7 @@ import { showMonth } from "/assets/month/month.js";
 import { openOrderForm } from "/assets/orders/form.js";
 import { openImport } from "/assets/orders/import.js";
 import { seriesButton } from "/assets/orders/series.js";
-import { feed, withNames } from "/assets/shared/calls.js";
+import { feed, loadMarket, withNames } from "/assets/shared/calls.js";
 import { $, badge, button, onThemeChange } from "/assets/shared/elements.js";
 import { clockTime, number, useTimeZone } from "/assets/shared/formats.js";
 import { readIfAllowed, startPage } from "/assets/shared/frame.js";
@@ -129,6 +129,7 @@ function startDispatching() {
 }
 
 followBoard(isOperator);
+if (isOperator) await loadMarket().catch(() => {}); // the feed below reports a lost connection
 // Times and amounts need the market's time zone and currency, which the first overview has.
 await new Promise((resolve) => {
   /** @param {api.WatchOverviewResponse} response */

@@ -1,7 +1,7 @@
 // The dialogs about a person: invite them, change their name and phone number, sign them out.
 import { learnNames, loadListedCouriers, nameOf } from "/assets/desk/board.js";
 import { goodsChoice, newId } from "/assets/orders/fields.js";
-import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
+import { ask, requestId } from "/assets/shared/calls.js";
 import {
   attempting,
   button,
@@ -122,8 +122,7 @@ async function invite(form, personId, role) {
 }
 
 /** Invite a new person. */
-export async function openInvitation() {
-  await loadMarket().catch(() => {}); // submitting the form reports a lost connection
+export function openInvitation() {
   const pay = payFields();
   const plate = el("input", { maxlength: 20, autocomplete: "off" });
   const plateField = field(gettext("Number plate"), plate);
