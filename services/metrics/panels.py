@@ -33,7 +33,8 @@ from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 
 from dispatcher.core.money import DIGITS
 from gig.v1.transparency_service_pb2 import AUDIT_VERDICT_FOUND, AUDIT_VERDICT_NOT_FOUND, AUDIT_VERDICT_TOO_LITTLE_DATA
-from services.metrics.boards.parts import LABEL_WORDS, AuditTile, Limit, Panel, PanelKind, Row, Unit, current, number
+from services.metrics.audit_tests import AuditTest
+from services.metrics.boards.parts import LABEL_WORDS, Limit, Panel, PanelKind, Row, Unit, current, number
 
 SOURCE = DataSourceRef(type_val="prometheus", uid="${source}")
 GOOD = "green"
@@ -94,12 +95,12 @@ def _build_number(panel: Panel) -> stat.Panel:
     return _apply_scale(builder, panel)
 
 
-def _build_audit_tile(tile: AuditTile) -> stat.Panel:
+def _build_audit_tile(tile: AuditTest) -> stat.Panel:
     """Return a panel with a test's verdict, and its effect and interval or, if not found, its upper bound."""
-    verdict = current("gig_audit_verdict", f'test="{tile.test}"')
+    verdict = current("gig_audit_verdict", f'test="{tile.name}"')
     not_found = f"{verdict} == {AUDIT_VERDICT_NOT_FOUND}"
     estimate, low, high = (
-        current("gig_audit_effect", f'test="{tile.test}", bound="{bound}"') for bound in ("estimate", "low", "high")
+        current("gig_audit_effect", f'test="{tile.name}", bound="{bound}"') for bound in ("estimate", "low", "high")
     )
     queries = {
         "verdict": verdict,

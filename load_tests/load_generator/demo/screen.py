@@ -147,7 +147,7 @@ def _render_totals(market: oversight_pb.MarketView) -> Table:
         "All jobs: request to pickup": _format_waits(market.wait_for_pickup),
         "Last round": f"{pluralise(last.jobs, 'job')}, {pluralise(last.couriers, 'free courier')},"
         f" {pluralise(last.offers, 'offer')}",
-        "Money": f"clients paid {format_amount(market.fares)}, couriers earned {format_amount(market.pay)}",
+        "Money": f"fares {format_amount(market.fares)} with tax, pay {format_amount(market.pay)}",
     }
 
     table = Table.grid(padding=(0, 2))

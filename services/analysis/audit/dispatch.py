@@ -13,22 +13,14 @@ import polars as pl
 
 from geo.units import Floats
 from services.analysis.audit.observations import Observations, Sample, add_history
-from services.analysis.audit.results import (
-    DECLINE_PENALTY,
-    PRIORITY_BY_ACCEPTANCE,
-    PRIORITY_BY_RATING,
-    AuditTest,
-    Finding,
-    Verdict,
-    judge,
-    report_missing,
-)
+from services.analysis.audit.results import Finding, Verdict, judge, report_missing
 from services.analysis.audit.statistics import (
     compute_log_probabilities,
     encode,
     estimate_shortfall,
     fit_choices,
 )
+from services.metrics.audit_tests import DECLINE_PENALTY, PRIORITY_BY_ACCEPTANCE, PRIORITY_BY_RATING, AuditTest
 
 TESTS = (PRIORITY_BY_RATING, PRIORITY_BY_ACCEPTANCE, DECLINE_PENALTY)
 # Legitimate reasons to prefer a courier, each with the unit in which it enters the model.

@@ -10,16 +10,7 @@ import scipy
 
 from geo.units import Floats
 from services.analysis.audit.observations import MIN_COURIERS, Observations, Sample, add_history
-from services.analysis.audit.results import (
-    PAY_BY_ACCEPTANCE,
-    PERSONALISED_PAY,
-    RISING_TAKE_RATE,
-    AuditTest,
-    Finding,
-    Verdict,
-    judge,
-    report_missing,
-)
+from services.analysis.audit.results import Finding, Verdict, judge, report_missing
 from services.analysis.audit.statistics import (
     Controls,
     Estimate,
@@ -28,6 +19,7 @@ from services.analysis.audit.statistics import (
     estimate_slope,
     estimate_spread,
 )
+from services.metrics.audit_tests import PAY_BY_ACCEPTANCE, PERSONALISED_PAY, RISING_TAKE_RATE, AuditTest
 
 # Offers that differ in a label may legitimately follow different pay formulas. So may those with unknown inputs.
 TARIFF = pl.struct(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from services.metrics.audit_tests import AUDIT_TESTS
 from services.metrics.boards import headlines
 from services.metrics.boards.parts import (
     FEW_COURIERS,
@@ -11,7 +12,6 @@ from services.metrics.boards.parts import (
     NOBODY_ONLINE,
     PERIOD,
     WINDOW,
-    AuditTile,
     Board,
     Limit,
     Row,
@@ -42,7 +42,7 @@ EARNINGS = Row(
     (
         number(
             "Median hourly earnings",
-            "Half of all couriers earn less than this per online hour, excluding tips.",
+            "Half of all couriers earn less than this per online hour, excluding tips and pay for unfinished jobs.",
             Unit.MONEY,
             to_major_units(current("gig_courier_hourly_earnings", 'basis="online", statistic="p50"')),
             present=("hourly_earnings_online", "p50"),
@@ -50,7 +50,7 @@ EARNINGS = Row(
             empty=FEW_THIS_WEEK,
         ),
         number(
-            "Hourly earnings after costs",
+            "Mean hourly earnings after costs",
             "Pay per online hour, excluding tips, after deducting the policy's cost per kilometre.",
             Unit.MONEY,
             to_major_units(current("gig_courier_net_hourly_earnings")),
@@ -314,33 +314,7 @@ INCENTIVES = Board(
 
 # --- Decisions and reviews
 
-# These repeat services/analysis/audit/results.py, which needs the research extra. A test keeps them in sync.
-AUDIT = Row(
-    "Are couriers treated differently?",
-    panels=(),
-    audit_tiles=(
-        AuditTile(
-            "personalised_pay", "Personalised pay", "%", "standard deviation between couriers in pay for similar offers"
-        ),
-        AuditTile("pay_by_acceptance", "Pay by acceptance", "%", "less pay per 10 points of acceptance rate"),
-        AuditTile("rising_take_rate", "Rising take rate", "points", "higher take rate per doubling of the fare"),
-        AuditTile(
-            "priority_by_rating",
-            "Priority by rating",
-            "s",
-            "head start for the top quartile by rating over the bottom quartile",
-        ),
-        AuditTile(
-            "priority_by_acceptance",
-            "Priority by acceptance rate",
-            "s",
-            "head start for the top quartile by acceptance rate over the bottom quartile",
-        ),
-        AuditTile(
-            "decline_penalty", "Penalty for declining", "%", "fewer offers than expected in the 3 min after a decline"
-        ),
-    ),
-)
+AUDIT = Row("Are couriers treated differently?", panels=(), audit_tiles=AUDIT_TESTS)
 
 DECIDERS = Row(
     "Who makes decisions about people, and with what effect?",

@@ -287,7 +287,7 @@ WAITS = Row(
             },
         ),
         lines(
-            "Longest waits by area",
+            "Areas with the longest mean wait",
             "Mean pickup wait time, by zone class.",
             Unit.SECONDS,
             {"{{area}}": f"max by (area) ({select_top_series(AREA_WAITS)})"},

@@ -11,6 +11,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
+from services.metrics.audit_tests import AuditTest
+
 # --- Panels
 
 
@@ -128,16 +130,6 @@ class Panel:
 
 
 @dataclass(frozen=True, slots=True)
-class AuditTile:
-    """The tile for one test of `gig audit`. ``meaning`` is the text that follows the effect and its unit."""
-
-    test: str
-    title: str
-    unit: str
-    meaning: str
-
-
-@dataclass(frozen=True, slots=True)
 class Row:
     """The panels that answer a question: a line of numbers, then a line of the others.
 
@@ -150,7 +142,7 @@ class Row:
     question: str
     panels: tuple[Panel, ...]
     measures: tuple[str, ...] = ()
-    audit_tiles: tuple[AuditTile, ...] = ()
+    audit_tiles: tuple[AuditTest, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

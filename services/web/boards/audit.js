@@ -40,11 +40,11 @@ export function describeAudit(tiles, audit) {
     ];
 
   const age = minutes(Math.max(60, (Date.now() - Date.parse(audit.createTime)) / 1000));
-  const text = gettext("The audit ran {age} ago on seven days of offers. It shows differences, not their causes.", {
+  const text = gettext("The audit ran {age} ago on up to 7 days of offers. It shows differences, not their causes.", {
     age,
   });
   const cards = tiles.flatMap((tile) =>
-    audit.findings.filter(({ test }) => test === tile.test).map((finding) => createTile(tile, finding)),
+    audit.findings.filter(({ test }) => test === tile.name).map((finding) => createTile(tile, finding)),
   );
   return [el("p", { class: "quiet" }, text), el("div", { class: "tiles" }, ...cards)];
 }

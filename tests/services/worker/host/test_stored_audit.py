@@ -12,17 +12,10 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.analysis.audit import results, run_audit
 from services.analysis.audit.event_log import NOT_REPRODUCIBLE
 from services.analysis.audit.stored_market import observe_recent_offers, store_audit
-from services.metrics.boards.couriers import AUDIT
-from services.metrics.boards.parts import AuditTile
 from services.worker.metrics import ScrapedMarket, ServiceCollector
 from tests.support.signing import WALLET
 
 DAY_S = 86_400
-
-
-def test_the_dashboard_describes_each_test_as_the_audit_does() -> None:
-    tests = [test for test in vars(results).values() if isinstance(test, results.AuditTest)]
-    assert set(AUDIT.audit_tiles) == {AuditTile(test.name, test.title, test.unit, test.meaning) for test in tests}
 
 
 async def test_an_audit_of_the_last_seven_days_reaches_the_gauges_and_a_representative(coop, pool) -> None:
