@@ -14,7 +14,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
-_BESIDES_THE_BILL = (
+_NON_BILL_LINES = (
     types_pb.PRICE_LINE_KIND_TIP,
     types_pb.PRICE_LINE_KIND_EXPENSE,
     types_pb.PRICE_LINE_KIND_REFUND,
@@ -95,7 +95,7 @@ class CorrectionCheck:
 
     def _count_bill(self, job_id: str, body: Any) -> None:
         for leg in body.postings.legs:
-            if leg.held or leg.line in _BESIDES_THE_BILL:
+            if leg.held or leg.line in _NON_BILL_LINES:
                 continue
             if leg.account == types_pb.ACCOUNT_CLIENT:
                 self._fares[job_id] -= leg.minor_units

@@ -102,5 +102,5 @@ def validate_amount(name: str, amount: object) -> int:
     if isinstance(amount, bool) or not isinstance(amount, Integral):
         raise TypeError(f"the {name} is {amount!r}: return an integer in minor units, such as 1250 for $12.50")
     if not 0 <= int(amount) <= MAX_JOB_AMOUNT:
-        raise ValueError(f"the {name} is {amount}: it must lie between 0 and {MAX_JOB_AMOUNT:,} minor units")
+        raise ValueError(f"the {name} is {amount}: it must be between 0 and {MAX_JOB_AMOUNT:,} minor units")
     return int(amount)

@@ -137,7 +137,7 @@ def _parse_table(source: Table, label: str, schema: pl.Schema, required: Collect
             is_invalid = text.is_not_null() & ~parsed.is_between(lowest, MAX_VALUE).fill_null(False)
             _check(table, label, name, is_invalid, f"must be a number from {lowest:g} to {MAX_VALUE:g}")
             if name.endswith("_minor_units"):
-                _check(table, label, name, parsed % 1 != 0, "must be in whole cents, such as 1250 for $12.50")
+                _check(table, label, name, parsed % 1 != 0, "must be in minor units, such as 1250 for $12.50")
         table = table.with_columns(parsed)
 
     return table.select(schema.names())

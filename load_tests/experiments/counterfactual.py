@@ -41,7 +41,6 @@ from load_tests.experiments.experiment import run_experiment
 from load_tests.experiments.options import Out, Processes, Ray, WindowText, open_workers
 from load_tests.experiments.parameters import parse_parameter, with_values
 from load_tests.experiments.preparing import choose_behaviour, copy_trace, print_warning
-from load_tests.experiments.reactions import SHORT_RUN_NOTE
 from load_tests.experiments.report.experiment_report import build_report_page
 from load_tests.experiments.report.headlines import format_headlines
 from load_tests.experiments.report.page import format_number, write_page
@@ -380,7 +379,6 @@ def _report_repricing(preview: PolicyPreview, change: str, rules: Rules, out: Pa
 
     typer.echo(METHOD)
     print_preview(preview, "The report lists every courier.")
-    typer.echo(SHORT_RUN_NOTE)
     typer.echo(f"Report: {out / 'report.html'}")
     typer.echo(f"Earnings of each courier: {out / 'earnings.parquet'}")
 

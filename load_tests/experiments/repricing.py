@@ -16,24 +16,22 @@ from gig.v1.policy_pb2 import Policy
 from load_tests.experiments.reactions import SHORT_RUN_NOTE
 from load_tests.experiments.report.figures import draw_pay_changes
 from load_tests.experiments.report.page import CaptionedChart, Page, Row, Section
+from services.cli.output import show_progress
 from services.cli.policy_preview import COURIER_COLUMNS, MIN_WORKED_S, list_courier_rows, summarise_preview
 from services.runtime.process import rare_collections
-from services.runtime.progress import progress_bar
 
 METHOD = "The change only affects money, so the recorded work was repriced. No simulation or seeds were used."
-PROGRESS_EVERY = 1_000  # events
 
 
 def reprice_log(log: Path, changed: Policy, window: Window, event_count: int) -> PolicyPreview:
     """Reprice the amounts that were posted within the window."""
     repricing = Repricing(Market.new(), changed, window.start_us)
-    with rare_collections(), progress_bar("Repricing") as report:
+    with rare_collections(), show_progress("Repricing", event_count) as report:
         for event in read_log(log):
             if timestamp_us(event.time) > window.end_us:
                 break
             repricing.add(event)
-            if event.sequence % PROGRESS_EVERY == 0:
-                report(event.sequence / event_count)
+            report(event.sequence)
     return repricing.finish()
 
 

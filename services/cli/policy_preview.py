@@ -22,9 +22,11 @@ MIN_WORKED_S = 60
 
 def summarise_preview(preview: PolicyPreview) -> list[tuple[str, str]]:
     """Return the totals and their caveats as (label, text) rows."""
-    unevaluated = [("Not evaluated", ", ".join(preview.unevaluated_parameters))]
+    unevaluated = (
+        [("Not evaluated", ", ".join(preview.unevaluated_parameters))] if preview.unevaluated_parameters else []
+    )
     if not preview.couriers:
-        return unevaluated if preview.unevaluated_parameters else []
+        return unevaluated
 
     pays = [courier.pay for courier in preview.couriers]
     losers = sum(pay.after < pay.before for pay in pays)
@@ -44,9 +46,7 @@ def summarise_preview(preview: PolicyPreview) -> list[tuple[str, str]]:
         rows.append(("Payments kept as posted", ", ".join(counts)))
     if preview.policy_changes:
         rows.append(("Policy changes", f"{preview.policy_changes} in this period; the baseline is the actual pay"))
-    if preview.unevaluated_parameters:
-        rows += unevaluated
-    return [*rows, ("Assumption", ASSUMPTION)]
+    return [*rows, *unevaluated, ("Assumption", ASSUMPTION)]
 
 
 def list_courier_rows(preview: PolicyPreview) -> list[tuple[str, ...]]:
@@ -62,7 +62,7 @@ def list_courier_rows(preview: PolicyPreview) -> list[tuple[str, ...]]:
     return rows
 
 
-def print_preview(preview: PolicyPreview, how_to_get_all: str = "Add --json to list every courier.") -> None:
+def print_preview(preview: PolicyPreview, how_to_get_all: str) -> None:
     """Print the summary, and the couriers with the largest losses and gains."""
     if preview.HasField("end_time") and not preview.couriers:
         print("There is no recorded work to reprice.")

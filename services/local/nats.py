@@ -44,9 +44,9 @@ class _Server:
 
     name: str
     folder: Path
-    client_port: int = field(default_factory=lambda: free_port())
-    route_port: int = field(default_factory=lambda: free_port())
-    monitor_port: int = field(default_factory=lambda: free_port())
+    client_port: int = field(default_factory=free_port)
+    route_port: int = field(default_factory=free_port)
+    monitor_port: int = field(default_factory=free_port)
     process: subprocess.Popen[bytes] | None = None
 
 

@@ -38,7 +38,7 @@ BY_DRIVER = "the driver has priced the ride again"
 def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Context) -> str:
     """Move the drop-off of a ride to where its driver is, or set its fare to the taximeter's amount, or both.
 
-    If the ride has left its driver, the request waits for an operator.
+    If the ride is no longer assigned to its driver, the request waits for an operator.
 
     Raises:
         InvalidField: The request asks for neither, or the job is no ride.

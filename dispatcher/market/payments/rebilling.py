@@ -47,7 +47,7 @@ def get_job_with_history(state: MarketState, context: Context) -> tuple[job_pb.J
 
     job = state.jobs.get(job_id, context.past.job)
     if job.sequence > context.past.job.sequence:
-        raise WrongState("JOB_CHANGED", f"job {job_id!r} has just changed: look at it, and try again", job_id=job_id)
+        raise WrongState("JOB_CHANGED", f"job {job_id!r} was modified concurrently: reload it and retry", job_id=job_id)
     return copy_message(job), context.past.events
 
 

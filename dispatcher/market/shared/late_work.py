@@ -86,7 +86,7 @@ def view_as_reported(job: job_pb.Job, work: InterruptedJob) -> job_pb.Job:
 def keep_late_fare(
     job: job_pb.Job, work: InterruptedJob, request: courier_pb.RepriceRideRequest, context: Context
 ) -> None:
-    """Log a new price for a ride that has left its driver, unless the market has it already."""
+    """Log a new price for a ride that is no longer assigned to its driver, unless it is a duplicate."""
     report = StopReport(courier_id=work.courier_id, stop=job.stops[LAST].stop_id, time=timestamp(context.now_us))
     has_ended_elsewhere = any(other.ends_here for other in (*work.recorded, *work.waiting))
     report.ends_here = request.ends_here and not (has_ended_elsewhere or job.HasField("end_here_minor_units"))
@@ -110,7 +110,7 @@ def draft_late_reports(
     waiting_keys = [(other.stop, other.step) for other in work.waiting]
     has_too_many = waiting_keys.count(key) >= MAX_REPORT_VERSIONS and not report.HasField("expense")
     if key in refused_keys or has_too_many:
-        text = "an operator has refused this report, or has several versions of it: call the desk"
+        text = "this report was rejected, or has been changed too many times: call the desk"
         raise WrongState("ALREADY_REPORTED", text, job_id=job.job_id)
 
     late_work = events_pb.WorkReportedLate(

@@ -194,7 +194,7 @@ async def _restore_log_files(folder: Path, settings: Settings, until: int | None
                 last = await _fetch_last_event(pool, market_id)
             undo.pop_all()
 
-    warn("this backup holds only the log: no settings, keys, roads, photos, signatures or webhooks")
+    warn("this backup contains only the log: no settings, keys, roads, photos, signatures or webhooks")
     command = _build_serve_command(settings, [market_id], {"roads": settings.roads} if settings.roads else {})
     _report(last, market_id, command, verifier, {}, as_json=as_json)
 

@@ -236,7 +236,7 @@ def parse_bounds(
         raise InvalidField("end_time", "must be after start_time")
     for field, time_us in (("start_time", start), ("end_time", end)):
         if time_us is not None and not 0 <= time_us < MAX_TIME_US:
-            raise InvalidField(field, "must lie between the years 1970 and 9999")
+            raise InvalidField(field, "must be between the years 1970 and 9999")
     return start, end
 
 
@@ -249,7 +249,7 @@ def _parse_calendar_period(period: pay_pb.CalendarPeriod, market_zone: tzinfo) -
 
     zone = parse_time_zone("period.time_zone", period.time_zone) if period.time_zone else market_zone
     if not 1971 <= day.year <= 9998:
-        raise InvalidField("period.date", "must lie between the years 1971 and 9998")
+        raise InvalidField("period.date", "must be between the years 1971 and 9998")
 
     days = 1
     if period.length == pay_pb.PERIOD_LENGTH_WEEK:
