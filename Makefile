@@ -32,8 +32,9 @@ test: setup
 test-critical: setup
 	$(VENV)/bin/pytest --full -m "sized and critical"
 
-# Only test-slow runs these system tests, because Ray is a large download and calibration takes minutes.
-SLOW := tests/system/cluster/test_ray.py tests/system/research/test_calibrated_city.py
+# Only test-slow runs these system tests, because Ray and VROOM are extra downloads and calibration takes minutes.
+SLOW := tests/system/cluster/test_ray.py tests/system/research/test_calibrated_city.py \
+	tests/system/examples/test_route_baselines.py
 # Cluster load tests run on their own, because a worker process starved of CPU by other tests would be treated as dead.
 ALONE := tests/system/cluster/test_under_load.py tests/system/cluster/test_demonstration.py
 
@@ -43,7 +44,7 @@ test-system: setup $(VENV)/.node
 	$(VENV)/bin/pytest tests/system $(SLOW:%=--ignore %) $(ALONE:%=--ignore %)
 	$(VENV)/bin/pytest -n 0 $(ALONE)
 
-# Run everything that CI omits: the largest test inputs, Ray and calibration. Do this before a release.
+# Run everything that CI omits: the largest test inputs, Ray, VROOM and calibration. Do this before a release.
 test-slow: setup-system
 	$(VENV)/bin/pytest --slow -m sized
 	$(VENV)/bin/pytest --slow -m sized tests/system $(SLOW:%=--ignore %)
@@ -68,7 +69,7 @@ docs: setup
 # Install the development and research dependencies.
 setup: $(VENV)/.ready
 
-# Also install Node.js and Ray, so that every test in tests/system can run.
+# Also install Node.js, Ray and VROOM, so that every test in tests/system can run.
 setup-system: $(VENV)/.system
 
 $(VENV)/.uv: locks/uv.lock
@@ -109,7 +110,7 @@ $(VENV)/.web-tools: .ci/web-tools/package.json .ci/web-tools/package-lock.json $
 	@touch $@
 
 $(VENV)/.system: locks/system.lock $(VENV)/.ready $(VENV)/.node
-	@echo "Installing Ray into $(VENV)."
+	@echo "Installing Ray and VROOM into $(VENV)."
 	@$(INSTALL_LOCKED) locks/system.lock
 	@touch $@
 
