@@ -21,7 +21,7 @@ from matching.filters.registry import FILTER_COLUMNS
 from matching.problem import MISSING, Bookings, Couriers, Problem
 from matching.solve.assignment import BookedPlan
 from matching.solve.planning.routes import SAME_PLACE_S, to_point_order
-from matching.solve.planning.runs import Run, Times, Timetable
+from matching.solve.planning.runs import MAX_DETOUR_S, Run, Times, Timetable
 from matching.solve.planning.shipments import improve_runs
 
 # Interval between rounds when only scheduled jobs are waiting, and between searches while the plan is improving.
@@ -315,7 +315,8 @@ class _Planner:
         is_soon = times.sets_off_s - (np.cumsum(stays_s) - stays_s) <= 2 * self._get_interval_s()
         if run[first:] != waiting:
             trip = range(first, len(run))
-            is_due = first <= timetable.count_frozen(courier) or is_soon[first]
+            is_next = first <= timetable.count_frozen(courier) or is_soon[first]
+            is_due = is_next and not self._can_collect_later(courier, run, times, first)
         else:
             trip = timetable.list_trips(run)[0]
             is_due = self._must_set_off(courier, run, times, trip)
@@ -334,6 +335,19 @@ class _Planner:
         # Pinned jobs do not need to be accepted, so never bundle them with jobs that the courier can decline.
         pinned_jobs = [job for job in jobs if self._bookings.pinned[job] != MISSING]
         return self._limit_offer(courier, pinned_jobs or jobs)
+
+    def _can_collect_later(self, courier: int, run: Run, times: Times, position: int) -> bool:
+        """Return whether a held-back pickup can follow the accepted stops without lateness or a long detour.
+
+        Once accepted, a parcel is no longer held at its pickup, so the courier would wait at the drop-off instead.
+        """
+        timetable = self._timetable
+        if not timetable.is_held_back[run[position]] or times.waited_s[position] <= PARCEL_BUFFER_S:
+            return False
+
+        later_run = timetable.list_accepted(courier) + timetable.list_waiting(run)
+        detour_s = timetable.schedule(courier, later_run).step_s.sum() - times.step_s.sum()
+        return bool(detour_s <= MAX_DETOUR_S) and not timetable.find_late_jobs(courier, later_run)
 
     def _get_interval_s(self) -> float:
         return max(self._problem.commitment.next_round_s, PLAN_INTERVAL_S)

@@ -27,7 +27,7 @@ MARGIN_SHARE = 0.05
 MAX_MARGIN_S = 600.0
 # A parcel is held at its pickup until this long before it would have to leave to arrive as its drop-off window opens.
 EARLY_S = 3600.0
-# Maximum delay relative to a direct trip, for urgent jobs with no promised time.
+# The longest acceptable detour for an urgent job with no promised time, or for collecting a held-back parcel later.
 MAX_DETOUR_S = 600.0
 
 
@@ -65,6 +65,7 @@ class Timetable:
         first_accepted: The index of the first accepted-stop node.
         aim_s (nodes,): The target time by which the plan tries to serve each node.
         is_pickup, is_parcel (nodes,): Whether the node is a pickup, and whether it belongs to a parcel.
+        is_held_back (nodes,): Whether the node is a parcel pickup that has been postponed beyond its ready time.
         capacity (couriers, AMOUNTS + 1): Each courier's capacity.
     """
 
@@ -85,7 +86,9 @@ class Timetable:
         # A booked job has a negative age until its lead time starts. Reset it so that the job does not lose priority.
         self.nodes = build_nodes(replace(problem, jobs=replace(jobs, age_s=np.zeros(len(jobs)))))
         self.nodes.load[self.is_parcel, -1] = 0
+        ready_s = self.nodes.earliest_s.copy()
         self._narrow_windows(may_share=max_jobs > 1)
+        self.is_held_back: Bools = self.nodes.earliest_s > ready_s
 
         window_s = self.nodes.due_s - np.maximum(self.nodes.earliest_s, 0)
         margin_s = np.where(self.is_parcel, np.clip(MARGIN_SHARE * window_s, MARGIN_S, MAX_MARGIN_S), MARGIN_S)

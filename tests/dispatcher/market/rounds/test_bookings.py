@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -212,6 +212,7 @@ def test_many_bookings_at_one_time_are_not_late_while_couriers_are_left() -> Non
 
 @costly()
 @given(st.integers(0, 3), st.integers(7200, 18_000))
+@example(2, 9600)  # the plan returns to the shop between two accepted drop-offs
 def test_a_parcel_is_not_taken_along_hours_before_its_door_opens_and_its_run_says_when(
     others: int, opens_s: int
 ) -> None:
