@@ -11,8 +11,8 @@ from services.cli.output import print_table
 
 COURIER_COLUMNS = ("courier", "pay before", "pay after", "change", "per hour before", "per hour after")
 ASSUMPTION = (
-    "Everyone works exactly as before, so this is a short-run effect. "
-    "It may not last once couriers and clients respond to the new prices."
+    "These are short-run effects, because everyone works exactly as before. "
+    "They may not last once couriers and clients respond to the new prices."
 )
 # How many of the largest losses are printed, and how many of the largest gains.
 MAX_PRINTED = 5
