@@ -242,7 +242,7 @@ def test_a_courier_cannot_flood_the_desk_and_a_refusal_moves_no_money() -> None:
     shop.online("di")
     assert len(list(queries.late_reports(shop.market))) == 1
     shop.desk("refuse_report")
-    with pytest.raises(WrongState, match="has refused"):
+    with pytest.raises(WrongState, match="was rejected"):
         shop.progress("COMPLETED")
     with pytest.raises(WrongState, match="no report"):
         shop.desk("accept_report")
