@@ -161,14 +161,13 @@ def dispatch(day: Day) -> tuple[list[list[int]], int]:
     return routes["stop"].to_list(), len(late)
 
 
-def plan(day: Day) -> list[list[int]]:
+def plan(day: Day, legs_m: np.ndarray) -> list[list[int]]:
     """Return VROOM's stops for each courier. It knows all orders in advance, and drops any that would be late."""
 
     def build_window(after: datetime | None = None, before: datetime | None = None) -> vroom.TimeWindow:
         limits = after or day.shift["online_time"], before or day.shift["offline_time"]
         return vroom.TimeWindow(*(int((limit - START).total_seconds()) for limit in limits))
 
-    legs_m = compute_legs_m(day)
     problem = vroom.Input()
     problem.set_durations_matrix("car", np.ceil(legs_m / day.shift["speed_mps"]).astype(np.uint32))
     for index in range(day.couriers):
@@ -196,7 +195,7 @@ def compare(day: Day) -> Row:
     legs_m = compute_legs_m(day)
     ours, late = dispatch(day)
     row: Row = {"orders": len(day.orders), "couriers": day.couriers, "late": late}
-    for prefix, routes in ("", ours), ("vroom_", plan(day)):
+    for prefix, routes in ("", ours), ("vroom_", plan(day, legs_m)):
         row[f"{prefix}served"] = sum(map(len, routes)) // 2
         row[f"{prefix}km"] = sum(legs_m[[-1, *route[:-1]], route].sum() for route in routes) / 1000
     return row
