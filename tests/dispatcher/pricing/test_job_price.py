@@ -32,6 +32,17 @@ def test_a_discount_ends_at_the_minimum_fare_and_says_so(metres, fare, rule) -> 
     assert format_record_reason(job.fare.lines[-1]) == rule
 
 
+@pytest.mark.parametrize(("metres", "cents"), [(1003, 125), (1004, 126), (1012, 127)])
+def test_the_distance_fare_rounds_half_a_cent_up(metres: int, cents: int) -> None:
+    # At 125 cents per kilometre, these distances cost 125.375, 125.5 and 126.5 cents.
+    job = job_pb.Job(trip_distance_metres=metres)
+    rates = to_rates(Tariff(per_km=125), "USD")
+
+    price_job(job, rates, rates, Policy(), Surge(percent=100))
+
+    assert job.fare.total.minor_units == job.pay.total.minor_units == cents
+
+
 def build_price(**amounts: int) -> Price:
     """Return a price with a line of each kind that is named."""
     lines = [{"kind": f"PRICE_LINE_KIND_{kind.upper()}", "minor_units": amount} for kind, amount in amounts.items()]
