@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import AsyncIterator, Generator, Iterator
-from contextlib import nullcontext
 
 import asyncpg
 import pytest
@@ -16,6 +15,7 @@ from services.local.postgres import EmbeddedPostgres
 from tests.distribution import SYSTEM_TESTS
 from tests.support.hosting import running_nats, running_postgres
 from tests.support.one_process import one_process
+from tests.support.unthrottled import LAUNCHER, unthrottle
 
 # A process takes half a second of CPU time to start; one solver is enough for the few jobs of a test.
 ServerProcess.common_flags = ("--solver-processes", "1")
@@ -23,8 +23,15 @@ ServerProcess.common_flags = ("--solver-processes", "1")
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
-    """Let only system tests and their fixtures start servers and pools of processes."""
-    with nullcontext() if item.path.is_relative_to(SYSTEM_TESTS) else one_process():
+    """Let only system tests and their fixtures start servers and pools of processes, unthrottled by default."""
+    if not item.path.is_relative_to(SYSTEM_TESTS):
+        with one_process():
+            return (yield)
+
+    with pytest.MonkeyPatch.context() as patch:
+        if not item.get_closest_marker("throttled"):
+            unthrottle(patch.setattr)
+            patch.setattr(ServerProcess, "launcher", LAUNCHER)
         return (yield)
 
 

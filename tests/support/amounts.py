@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import re
 
+# An odd number above 2^53, which a double cannot hold.
+LARGE = 2**53 + 1
+
 
 def number(text: str) -> str:
     """Return an amount without its currency, whose name may hold points."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import Literal
@@ -11,6 +12,7 @@ from axe_playwright_python.async_playwright import Axe
 from playwright.async_api import Browser, Page, async_playwright, expect
 
 from tests.support.tools import require_program
+from tests.support.translations import ENGLISH_WORDS
 
 # Time limit of each action and assertion, in milliseconds. On a busy machine a page takes many seconds.
 PATIENCE = 120_000
@@ -49,6 +51,7 @@ RULES: dict[Literal["dark", "light"], list[str]] = {
     "dark": ["color-contrast", "link-in-text-block"],
     "light": ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"],
 }
+PHONE = {"width": 390, "height": 800}
 # The id of a job, offer or review, or one that the desk has made for a person. Links may contain them.
 INTERNAL_ID = re.compile(r"(?<![\w/#=.-])[a-z][a-z\d-]*-(?:[a-z2-7]{16}|[\da-f]{6})(?![\w-]|\.\w)")
 SHOWN_TEXT = "(part) => [...document.querySelectorAll(part)].map((one) => one.innerText).join(' ')"
@@ -56,8 +59,16 @@ VIOLATIONS = """async ([part, runOnly]) => (await axe.run(part, { runOnly, resul
 
 
 @asynccontextmanager
-async def running_browser() -> AsyncIterator[Browser]:
-    program = require_program("chromium")
+async def running_browser(*, shows_notifications: bool = False) -> AsyncIterator[Browser]:
+    """Start Chromium's headless shell, which needs a third less CPU time, or else Chromium itself.
+
+    Args:
+        shows_notifications: Always start Chromium itself, because the headless shell denies notifications.
+    """
+    program = shutil.which("chromium-headless-shell")
+    if program is None or shows_notifications:
+        program = require_program("chromium")
+
     async with async_playwright() as playwright:
         browser = await playwright.chromium.launch(executable_path=program, args=FLAGS)
         browser.on("context", lambda context: context.set_default_timeout(PATIENCE))
@@ -84,3 +95,21 @@ async def check_accessible(page: Page, part: str = "html") -> None:
     assert violations == [], violations
     shown = await page.evaluate(SHOWN_TEXT, part)
     assert not INTERNAL_ID.findall(shown), shown
+
+
+async def fits_a_phone(page: Page) -> bool:
+    await page.set_viewport_size(PHONE)
+    return await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+
+
+async def english_texts(page: Page) -> list[str]:
+    """Return the texts with English words outside of quotations, which hold people's own words, and outside of ids."""
+    parts = "header, main > section > *, summary, main > details > div > :not(.chart), main > p, dialog"
+    texts = await page.locator(parts).evaluate_all(
+        """(parts) => parts.map((part) => {
+            const copy = part.cloneNode(true);
+            for (const quotation of copy.querySelectorAll("q")) quotation.remove();
+            return copy.textContent;
+        })"""
+    )
+    return [text for text in texts if ENGLISH_WORDS.search(re.sub(r"\S+-\S+", "", text))]

@@ -13,9 +13,9 @@ import pytest
 
 from load_tests.load_generator.processes.server import ServerProcess
 from services.local.nats import LocalNats
-from services.runtime import warm_process
 from services.runtime.process_pool import ProcessPool
 from services.worker.privacy import log_rewriting
+from tests.support.unthrottled import unthrottle
 
 
 @contextmanager
@@ -28,9 +28,8 @@ def one_process() -> Iterator[None]:
         for server in (ServerProcess, LocalNats):
             patch.setattr(server, "start", _refuse)
         patch.setattr(ProcessPool, "submit", _submit_to_thread)
-        patch.setattr(warm_process, "_lower_priority", lambda *_modules: None)
-        for module in (warm_process, log_rewriting):
-            patch.setattr(module, "COOLDOWN_FACTOR", 0.0)
+        unthrottle(patch.setattr)
+        patch.setattr(log_rewriting, "COOLDOWN_FACTOR", 0.0)
         yield
 
 

@@ -49,6 +49,8 @@ class ServerProcess:
         role: Its command: serve, edge or worker.
     """
 
+    # The arguments with which Python runs the `gig` command.
+    launcher: ClassVar[tuple[str, ...]] = ("-m", "services")
     # Options of every server; a server's own options override them.
     common_flags: ClassVar[tuple[str, ...]] = ()
 
@@ -88,7 +90,7 @@ class ServerProcess:
         """Start the server and wait until it is ready. Raises ServerFailed."""
         with tempfile.TemporaryDirectory(prefix="gig-ready-") as folder:
             ready_file = Path(folder, "ready.json")
-            command = [sys.executable, "-m", "services", self._role]
+            command = [sys.executable, *self.launcher, self._role]
             if self._role != "edge":
                 command += self.common_flags
             command += ["--http-address", "127.0.0.1:0", "--ready-file", str(ready_file)]

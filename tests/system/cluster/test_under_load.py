@@ -31,6 +31,8 @@ from load_tests.benchmarks.busy_cluster import EDGES, MARKETS, NATS_SERVERS, Bus
 from load_tests.load_generator.people.scenario import LoadScenario
 from services.cluster import operations
 
+pytestmark = pytest.mark.throttled
+
 GUIDE = Path(__file__).parents[3] / "docs" / "cluster.md"
 PERSON = "somebody-who-leaves"
 LATER_S = 86_400

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -168,3 +169,15 @@ async def confirm(form: Locator, reason: str = "the client called") -> None:
 def job_row(page: Page, job: job_pb.Job, group: str = "") -> Locator:
     """Return the row of a job in the list. ``group``: where it must be, such as en_route."""
     return page.locator(f"#groups [data-group{group and f'={group}'}] [data-job='{job.job_id}']")
+
+
+async def sequence(page: Page) -> int:
+    """Return the sequence number of the last overview."""
+    await expect(page.locator("body")).to_have_attribute("data-sequence", re.compile(r"\d+"))
+    return int(await page.evaluate("document.body.dataset.sequence"))
+
+
+async def moved_on(page: Page, before: int) -> None:
+    """Wait for a new event. A restart is also an event."""
+    await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(before))
+    assert await sequence(page) > before

@@ -13,7 +13,7 @@ from google.protobuf.json_format import MessageToDict
 from playwright.async_api import Browser, Locator, Page, expect
 
 from gig.client import delivery, place
-from tests.support.browser import check_accessible
+from tests.support.browser import check_accessible, running_browser
 from tests.support.market_folder import MarketFolder, new_market
 from tests.support.push_service import PushService, push_service, show
 from tests.support.receiving import HANG, Receiver, accept, receiving
@@ -228,8 +228,9 @@ async def check_wages_and_cash(desk: Page) -> None:
     assert cents(accounts, "open")["client_cash"] == 2 * CASH * 100
 
 
-async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket(browser: Browser) -> None:
+async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket() -> None:
     async with (
+        running_browser(shows_notifications=True) as browser,
         new_market("--hourly-wage", str(WAGE), "--goods", "parcels") as folder,
         push_service() as pushes,
         receiving(lambda _message: HANG) as receiver,

@@ -16,6 +16,8 @@ import pytest
 from services.edge.limits.bulkheads import WAIT_LIMIT_S
 from services.runtime.warm_process import MAX_COOLDOWN_S, NICENESS, WarmProcess, compute_cooldown_s, run_in_child
 
+pytestmark = pytest.mark.throttled
+
 LIMIT_S = 60.0
 NICENESS_AT_IMPORT = os.nice(0)
 

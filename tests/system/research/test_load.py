@@ -29,6 +29,8 @@ from tests.support.hosting import calls_of
 from tests.support.kit import START
 from tests.support.patience import patient_policy
 
+pytestmark = pytest.mark.throttled
+
 GIG = str(Path(sys.executable).with_name("gig"))
 
 

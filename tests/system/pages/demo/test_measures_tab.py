@@ -1,21 +1,17 @@
-"""The desk's tab of measures: it follows the market, explains decisions, and says when the server is lost."""
+"""The desk's tab of measures: it follows the market and explains decisions."""
 
 from __future__ import annotations
 
 import re
-import struct
-from pathlib import Path
 
-import numpy as np
 import pytest
-from playwright.async_api import Browser, Page, expect
+from playwright.async_api import Page, expect
 
-from dispatcher.core.times import SECOND
 from dispatcher.measures import CATALOGUE
-from load_tests.cities.city import GeneratedCity
 from tests.support.browser import check_accessible
 from tests.system.pages.charts import find_panel, read_all_measures
-from tests.system.pages.conftest import DemoServer, Seen, serving
+from tests.system.pages.conftest import DemoServer, Seen
+from tests.system.pages.desk import moved_on, sequence
 from tests.system.pages.maps import shown
 
 pytestmark = pytest.mark.usefixtures("browser")
@@ -25,18 +21,6 @@ async def arrive(page: Page, demo: DemoServer, signed_in: str = "") -> None:
     """Open the tab, and wait until the market has a decision."""
     await page.goto(f"{demo.url}/?tab=measures{signed_in}")
     await page.locator("#decisions button").first.wait_for()
-
-
-async def sequence(page: Page) -> int:
-    """Return the sequence number of the last overview."""
-    await expect(page.locator("body")).to_have_attribute("data-sequence", re.compile(r"\d+"))
-    return int(await page.evaluate("document.body.dataset.sequence"))
-
-
-async def moved_on(page: Page, before: int) -> None:
-    """Wait for a new event. A restart is also an event."""
-    await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(before))
-    assert await sequence(page) > before
 
 
 @pytest.mark.usefixtures("large_libraries")
@@ -113,17 +97,6 @@ async def test_other_people_see_how_an_offer_was_chosen_without_names(demo: Demo
     await expect(dialog).to_be_hidden()
 
 
-@pytest.mark.parametrize("path", ["/", "/me"])
-async def test_every_chart_has_a_name_for_screen_readers_before_its_data_come(
-    demo: DemoServer, seen: Seen, path: str
-) -> None:
-    # Without scripts there are no data.
-    await seen.page.route("**/*.js", lambda route: route.abort())
-    await seen.page.goto(f"{demo.url}{path}")
-    assert await seen.page.locator("[role=img]").count()
-    assert await seen.page.locator("[role=img]:not([hidden], [aria-label])").count() == 0
-
-
 @pytest.mark.parametrize("path", ["/?tab=measures", "/me"])
 @pytest.mark.usefixtures("large_libraries")
 async def test_the_pages_are_readable_on_a_phone_in_both_themes_and_by_a_screen_reader(
@@ -143,56 +116,3 @@ async def test_the_pages_are_readable_on_a_phone_in_both_themes_and_by_a_screen_
     else:
         assert await seen.page.locator("#decisions").evaluate("list => list.clientHeight < innerHeight / 2")
     await check_accessible(seen.page)
-
-
-async def test_the_page_of_an_empty_market_says_so_and_continues_after_a_restart_of_the_server(seen: Seen) -> None:
-    async with serving(GeneratedCity(np.random.default_rng(3))) as demo:
-        page = seen.page
-        await page.goto(f"{demo.url}/?tab=measures{demo.signed_in('operator', 'ann')}")
-        await expect(find_panel(page, "Take rate")).to_contain_text("No value yet")
-        await page.locator("#tabs").get_by_role("link", name="Desk").click()
-        await expect(page.get_by_text("No jobs yet.")).to_be_visible()
-        await expect(page.get_by_text("No courier is online.")).to_be_visible()
-        before = await sequence(page)
-        await demo.process.stop()
-        await expect(page.locator("#connection")).to_have_text("reconnecting…")
-        await expect(page.locator("#state.bad")).to_have_text("no data from the server")
-        await expect(page.locator("#groups")).to_have_css("filter", "grayscale(1)")
-        await demo.process.start()
-        await expect(page.locator("#connection")).to_have_text("live")
-        await moved_on(page, before)
-        await expect(page.locator("#state")).to_have_text("no problems")
-        await expect(page.locator("#groups")).to_have_css("filter", "none")
-
-
-async def test_a_page_tells_the_end_of_a_demonstration_from_a_lost_server(seen: Seen, tmp_path: Path) -> None:
-    clock = tmp_path / "clock"
-    clock.write_bytes(struct.pack("q", 1_800_000_000 * SECOND))
-    async with serving(GeneratedCity(np.random.default_rng(3)), "--clock-file", str(clock)) as demo:
-        page = seen.page
-        await page.goto(f"{demo.url}/?tab=measures{demo.signed_in('operator', 'ann')}")
-        await expect(page.locator("#connection")).to_have_text("live")
-        await demo.process.stop()
-        await expect(page.get_by_role("dialog", name="Demonstration ended")).to_contain_text("make run")
-        await expect(page.locator("#connection")).to_be_hidden()
-        await expect(page.locator("#state.bad")).to_have_count(0)
-
-        await demo.process.start()
-        await page.reload()
-        await expect(page.locator("#connection")).to_have_text("live")
-        await demo.process.crash()
-        await expect(page.get_by_text("reconnecting…")).to_be_visible()
-        await expect(page.locator("#simulated")).to_have_text("Simulated")
-
-
-async def test_the_page_turns_red_if_the_server_hangs_without_an_error(demo: DemoServer, browser: Browser) -> None:
-    async with await browser.new_context() as context:
-        page = await context.new_page()
-        await page.clock.install()
-        await page.route("**/WatchPublicOverview", lambda _route: None)
-        async with page.expect_request("**/WatchPublicOverview"):
-            await page.goto(demo.url)
-        await page.clock.fast_forward(30_000)
-        assert await page.locator("#state").inner_text() == "no data from the server"
-        assert "No data from the server" in await page.title()
-        assert await page.locator("[data-tabs]:visible").count() == 0, "no tab is drawn without data"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import random
 from collections.abc import Callable
 from typing import Any
 
@@ -11,62 +10,11 @@ import pytest
 from playwright.async_api import Route, expect
 
 from dispatcher.core import money
-from dispatcher.core.money import DIGITS, get_currency_digits
-from dispatcher.measures.units import Unit, format_value
-from tests.support.amounts import number
+from tests.support.amounts import LARGE, number
 from tests.system.pages.conftest import DemoServer, Seen
 from tests.system.pages.demo.test_worker_page import ME
 
 pytestmark = [pytest.mark.xdist_group("pages"), pytest.mark.usefixtures("browser")]
-
-# An odd number above 2^53, which a double cannot hold.
-LARGE = 2**53 + 1
-AMOUNTS = (0, 1, -1, 5, 99, 100, -100, 1240, 123_456_789, LARGE, -LARGE, 2**62, -(2**62))
-SHOWN = """async (cases) => {
-  const { money } = await import("/assets/shared/money.js");
-  return cases.map(([amount, code, digits]) => money(amount, { code, digits }));
-}"""
-
-
-async def test_page_and_terminal_show_the_same_number_for_every_currency(demo: DemoServer, seen: Seen) -> None:
-    chance = random.Random(1)
-    amounts = (*AMOUNTS, *(chance.randrange(-(2**62), 2**62) for _ in range(5)))
-    cases = [(amount, code) for code in (*sorted(DIGITS), "XTS", "ANG") for amount in amounts]
-    await seen.page.goto(f"{demo.url}/me")
-    shown = await seen.page.evaluate(SHOWN, [[str(amount), code, get_currency_digits(code)] for amount, code in cases])
-    expected = [number(money.format_money(amount, code)) for amount, code in cases]
-    assert [number(text) for text in shown] == expected
-
-    usual = [(985, code) for code in ("CHF", "SEK", "KWD", "XOF", "EUR", "USD", "CAD", "JPY", "ILS")]
-    shown = await seen.page.evaluate(SHOWN, [[amount, code, get_currency_digits(code)] for amount, code in usual])
-    assert shown == [money.format_money(*case) for case in usual]
-
-
-async def test_an_error_on_a_page_has_no_path_of_a_field_and_no_minor_units(demo: DemoServer, seen: Seen) -> None:
-    await seen.page.goto(f"{demo.url}/me")
-    shown = await seen.page.evaluate(
-        """async (error) => {
-          const { market } = await import("/assets/shared/money.js");
-          const { inPlainWords } = await import("/assets/shared/calls.js");
-          market.currency = { code: "USD", digits: 2 };
-          return inPlainWords(error);
-        }""",
-        "the request has invalid fields: periods[0].part_minor_units: must be from 1 to 500; end_time: is required",
-    )
-    assert shown == "Amount: must be from $0.01 to $5.00; End time: is required"
-
-
-async def test_pages_write_each_unit_of_measures_as_the_terminal_does(demo: DemoServer, seen: Seen) -> None:
-    await seen.page.goto(f"{demo.url}/me")
-    cases = [(3600 if unit is not Unit.SHARE else 1.234, unit.value) for unit in Unit]
-    shown = await seen.page.evaluate(
-        """async (cases) => {
-          const { inUnit } = await import("/assets/shared/formats.js");
-          return cases.map(([value, unit]) => inUnit(value, unit, { code: "USD", digits: 2 }));
-        }""",
-        [list(case) for case in cases],
-    )
-    assert shown == [format_value(value, unit, "USD") for value, unit in cases]
 
 
 async def change_answers(seen: Seen, demo: DemoServer, method: str, change: Callable[[dict[str, Any]], None]) -> None:

@@ -3,22 +3,18 @@
 from __future__ import annotations
 
 import re
-from collections.abc import AsyncIterator
 
 import aiohttp
 import grpc
 import pytest
-from playwright.async_api import Browser, Page, Route, expect
+from playwright.async_api import Browser, Route, expect
 
-from gig.client import AsyncOperatorClient
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import pay_service_pb2_grpc as pay_rpc
-from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
-from tests.support.translations import ENGLISH_WORDS, check_translated
+from tests.support.browser import english_texts
+from tests.support.translations import check_translated
 from tests.system.pages.charts import drawn
 from tests.system.pages.conftest import DemoServer, Seen
-from tests.system.pages.desk import Desk, running_desk
 
 pytestmark = pytest.mark.usefixtures("browser")
 
@@ -82,51 +78,6 @@ async def test_each_part_of_my_hours_is_drawn_as_wide_as_it_is_long(demo: DemoSe
     assert bars.inside
     shares = [value / sum(bars.values) for value in bars.values]
     assert [width / sum(widths) for width in widths] == pytest.approx(shares, abs=0.01)
-
-
-@pytest.fixture(scope="module")
-async def desk() -> AsyncIterator[Desk]:
-    """Return a market in which no simulated reviewer takes a test's review."""
-    async with running_desk() as desk:
-        yield desk
-
-
-async def english_texts(page: Page) -> list[str]:
-    """Return the texts with English words outside of quotations, which hold people's own words, and outside of ids."""
-    parts = "header, main > section > *, summary, main > details > div > :not(.chart), main > p, dialog"
-    texts = await page.locator(parts).evaluate_all(
-        """(parts) => parts.map((part) => {
-            const copy = part.cloneNode(true);
-            for (const quotation of copy.querySelectorAll("q")) quotation.remove();
-            return copy.textContent;
-        })"""
-    )
-    return [text for text in texts if ENGLISH_WORDS.search(re.sub(r"\S+-\S+", "", text))]
-
-
-@pytest.mark.parametrize(("locale", "rule"), [("de", "Prüfung"), ("fr", "examen")])
-async def test_a_reviewers_words_are_a_quotation_and_all_around_them_is_translated(
-    desk: Desk, browser: Browser, locale: str, rule: str
-) -> None:
-    me = f"reviewed-{locale}"
-    written = "the note said: “late”, and the job was not"
-    target = desk.process.target
-    wallet = desk.process.wallet
-    (await desk.courier(me, (1.0, 1.0))).cut()
-    review_id = await desk.review(me)
-    async with AsyncOperatorClient(target, "ria", wallet.token("reviewer", "ria")) as ria:
-        await ria.call(ClaimReviewRequest(review_id=review_id))
-        outcome = transparency_pb.REVIEW_OUTCOME_OVERTURNED
-        await ria.call(DecideReviewRequest(review_id=review_id, outcome=outcome, reason=written))
-    async with await browser.new_context(locale=locale) as context:
-        await context.route("**/plotly.min.js", lambda route: route.abort())
-        page = await context.new_page()
-        await page.goto(f"{desk.url}/me#token={wallet.token('courier', me)}")
-        await page.locator("#my-decisions > summary").click()
-        await expect(page.locator("#standing q")).to_have_text(written)
-        await page.locator("#decisions button", has_text=written).click()
-        await expect(page.get_by_role("dialog")).to_contain_text(rule, ignore_case=True)
-        assert await english_texts(page) == []
 
 
 async def test_my_page_is_in_the_language_of_my_browser_until_i_choose_another(
@@ -217,16 +168,6 @@ async def test_an_error_and_the_end_of_a_token_are_shown(demo: DemoServer, seen:
     await expect(seen.page.locator("#sign-in")).to_contain_text("your token has expired")
     await expect(seen.page.locator("#main")).to_be_hidden()
     await expect(seen.page.locator("#who")).to_have_text("Sign in")
-
-
-async def test_without_a_token_there_is_nothing_to_see(demo: DemoServer, seen: Seen) -> None:
-    await seen.page.goto(f"{demo.url}/me")
-    await expect(seen.page.locator("#no-access")).to_be_visible()
-    await expect(seen.page.locator("#main")).to_be_hidden()
-    await seen.page.locator("#who").click()
-    await seen.page.get_by_label("Token").fill("somebody")
-    await seen.page.get_by_role("dialog").get_by_role("button", name="Sign in").click()
-    await expect(seen.page.locator("#sign-in")).to_contain_text("not valid")
 
 
 async def test_the_next_person_sees_nothing_of_the_previous_one(demo: DemoServer, seen: Seen) -> None:

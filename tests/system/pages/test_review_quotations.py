@@ -1,0 +1,48 @@
+"""The worker's page translates a review, except for the reviewer's own words."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest
+from playwright.async_api import Browser, expect
+
+from gig.client import AsyncOperatorClient
+from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
+from tests.support.browser import english_texts
+from tests.system.pages.desk import Desk, running_desk
+
+pytestmark = pytest.mark.usefixtures("browser")
+
+
+@pytest.fixture(scope="module")
+async def desk() -> AsyncIterator[Desk]:
+    """Return a market in which no simulated reviewer takes a test's review."""
+    async with running_desk() as desk:
+        yield desk
+
+
+@pytest.mark.parametrize(("locale", "rule"), [("de", "Prüfung"), ("fr", "examen")])
+async def test_a_reviewers_words_are_a_quotation_and_all_around_them_is_translated(
+    desk: Desk, browser: Browser, locale: str, rule: str
+) -> None:
+    me = f"reviewed-{locale}"
+    written = "the note said: “late”, and the job was not"
+    target = desk.process.target
+    wallet = desk.process.wallet
+    (await desk.courier(me, (1.0, 1.0))).cut()
+    review_id = await desk.review(me)
+    async with AsyncOperatorClient(target, "ria", wallet.token("reviewer", "ria")) as ria:
+        await ria.call(ClaimReviewRequest(review_id=review_id))
+        outcome = transparency_pb.REVIEW_OUTCOME_OVERTURNED
+        await ria.call(DecideReviewRequest(review_id=review_id, outcome=outcome, reason=written))
+    async with await browser.new_context(locale=locale) as context:
+        await context.route("**/plotly.min.js", lambda route: route.abort())
+        page = await context.new_page()
+        await page.goto(f"{desk.url}/me#token={wallet.token('courier', me)}")
+        await page.locator("#my-decisions > summary").click()
+        await expect(page.locator("#standing q")).to_have_text(written)
+        await page.locator("#decisions button", has_text=written).click()
+        await expect(page.get_by_role("dialog")).to_contain_text(rule, ignore_case=True)
+        assert await english_texts(page) == []
