@@ -9,6 +9,7 @@ import shutil
 import signal
 import stat
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable
@@ -40,7 +41,7 @@ SETTINGS = {
     "fsync": "on",
     "synchronous_commit": "on",
     # After a crash, sync the file system once instead of each file, which takes seconds.
-    "recovery_init_sync_method": "syncfs",
+    "recovery_init_sync_method": "syncfs" if sys.platform == "linux" else "fsync",
     "log_min_messages": "warning",
 }
 
