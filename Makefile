@@ -15,7 +15,7 @@ LOCK := $(UV) pip compile --quiet --universal --python-version 3.11 --generate-h
 # Packages are not byte-compiled during installation, so let Python cache the bytecode on first import.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: run install test test-critical test-system test-slow coverage docs dashboards messages setup setup-system format check check-web check-wheel audit lock clean
+.PHONY: run install test test-critical test-system test-pages test-slow coverage docs dashboards messages setup setup-system format check check-web check-wheel audit lock clean
 
 run: $(VENV)/.demo
 	@$(VENV)/bin/gig demo
@@ -39,10 +39,14 @@ SLOW := tests/system/cluster/test_ray.py tests/system/research/test_calibrated_c
 ALONE := tests/system/cluster/test_under_load.py tests/system/cluster/test_demonstration.py
 
 # Run the tests that start servers and browsers. Tests are skipped if they need a missing Chromium, Prometheus or
-# PgBouncer installation.
-test-system: setup $(VENV)/.node
-	$(VENV)/bin/pytest tests/system $(SLOW:%=--ignore %) $(ALONE:%=--ignore %)
-	$(VENV)/bin/pytest -n 0 $(ALONE)
+# PgBouncer installation. EXCEPT lists directories to leave out.
+test-system: setup $(VENV)/.node $(VENV)/.nats
+	$(VENV)/bin/pytest --durations=30 tests/system $(addprefix --ignore=,$(SLOW) $(ALONE) $(EXCEPT))
+	$(VENV)/bin/pytest --durations=5 -n 0 $(ALONE)
+
+# Run only the system tests of the web pages.
+test-pages: setup
+	$(VENV)/bin/pytest --durations=30 tests/system/pages
 
 # Run everything that CI omits: the largest test inputs, Ray, VROOM and calibration. Do this before a release.
 test-slow: setup-system
@@ -69,7 +73,7 @@ docs: setup
 # Install the development and research dependencies.
 setup: $(VENV)/.ready
 
-# Also install Node.js, Ray and VROOM, so that every test in tests/system can run.
+# Also install Node.js, NATS, Ray and VROOM, so that every test in tests/system can run.
 setup-system: $(VENV)/.system
 
 $(VENV)/.uv: locks/uv.lock
@@ -95,8 +99,11 @@ $(VENV)/.demo: locks/demo.lock locks/data.lock $(PROJECT) | $(VENV)/.uv
 $(VENV)/.ready: locks/dev.lock locks/data.lock $(PROJECT) | $(VENV)/.uv
 	@echo "Installing gig-dispatch with its tools for development and research into $(VENV)."
 	$(call install,locks/dev.lock)
-	@$(VENV)/bin/gig nats install >/dev/null || $(VENV)/bin/gig nats find
 	@touch $(VENV)/.demo $@
+
+$(VENV)/.nats: | $(VENV)/.ready
+	@$(VENV)/bin/gig nats install >/dev/null || $(VENV)/bin/gig nats find
+	@touch $@
 
 $(VENV)/.node: locks/node.lock | $(VENV)/.ready
 	@echo "Installing Node.js into $(VENV)."
@@ -109,7 +116,7 @@ $(VENV)/.web-tools: .ci/web-tools/package.json .ci/web-tools/package-lock.json $
 	@$(NPM) ci --prefix $(VENV)/web-tools --ignore-scripts --no-audit --no-fund --loglevel error
 	@touch $@
 
-$(VENV)/.system: locks/system.lock $(VENV)/.ready $(VENV)/.node
+$(VENV)/.system: locks/system.lock $(VENV)/.ready $(VENV)/.node $(VENV)/.nats
 	@echo "Installing Ray and VROOM into $(VENV)."
 	@$(INSTALL_LOCKED) locks/system.lock
 	@touch $@

@@ -24,7 +24,11 @@ jobs:
   check:
     if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [fast, system, browser]
     # Debian as root, because .ci/run installs its tools only as root, and Ubuntu's chromium package is a snap stub.
     container: &debian
       image: python:3.11-bookworm
@@ -36,7 +40,27 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.stage }}
+
+  platforms:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { os: ubuntu-24.04, python: "3.13" } # the container image's Python
+          - { os: ubuntu-24.04-arm, python: "3.11" }
+          - { os: macos-15, python: "3.11" }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: make test
 
   slow:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -50,7 +74,7 @@ jobs:
       - name: Install the tools that the tests need
         run: |
           apt-get update -qq
-          apt-get install -y -qq chromium iproute2 nftables pgbouncer prometheus
+          apt-get install -y -qq chromium chromium-headless-shell iproute2 nftables pgbouncer prometheus
         env:
           DEBIAN_FRONTEND: noninteractive
       - run: make test-slow
