@@ -144,9 +144,7 @@ class LockSession:
         connection = await self._pool.acquire()
         try:
             await connection.fetch(query("set_session"), list(KEEPALIVE), list(KEEPALIVE.values()))
-            if self._backend is not None:
-                # End this process's previous session: the server may not know yet that its connection is lost.
-                await connection.fetch(query("end_backend"), *self._backend)
+            await self._end_previous_backend(connection)
             self._backend = await connection.fetchrow(query("identify_backend"))
             await connection.add_listener(CHANNEL, self._handle_notice)
             connection.add_termination_listener(lambda _connection: self._handle_end(connection))
@@ -156,6 +154,14 @@ class LockSession:
 
         self._connection = connection
         return connection
+
+    async def _end_previous_backend(self, connection: asyncpg.pool.PoolConnectionProxy) -> None:
+        """End this process's previous session and wait for it, or its locks would appear to be another process's."""
+        deadline_s = monotonic() + QUERY_LIMIT_S
+        while self._backend is not None and await connection.fetch(query("end_backend"), *self._backend):
+            if monotonic() >= deadline_s:
+                raise ConnectionError("the database has not yet closed this process's previous session")
+            await asyncio.sleep(TRY_EVERY_S)
 
     def _give_up(self, connection: asyncpg.pool.PoolConnectionProxy) -> None:
         """End a connection that failed, and count its locks as lost at once: the driver reports its end later."""
@@ -183,14 +189,18 @@ class Claim:
     Attributes:
         purpose: What the process does with the market.
         changed: Called when the lock is lost, or another process may have acquired the market.
-        granted: Done once the market is locked, or the database has failed.
+        granted: Resolves to whether the market was locked, or fails with a database error.
+        wait_s: How long to wait for another holder, from the first time that PostgreSQL reports one.
+        deadline_s: When that wait ends, in monotonic seconds.
         confirmed: Whether the log's epoch was seen to match that of ``store`` after the lock was granted.
     """
 
     store: LogStore
     purpose: str
     changed: Callable[[], None]
-    granted: asyncio.Future[None]
+    granted: asyncio.Future[bool]
+    wait_s: float
+    deadline_s: float = math.inf
     held: bool = False
     confirmed: bool = False
 
@@ -214,19 +224,22 @@ class Leases:
         self._next_check_s = 0.0
         self._task: asyncio.Task[None] | None = None
 
-    async def lock(self, claim: Claim, wait_s: float | None) -> None:
-        """Lock a market. Raise TimeoutError if it is not free within ``wait_s`` seconds; None waits without a limit."""
+    async def lock(self, claim: Claim) -> bool:
+        """Lock a market, or return False if it has another holder. An unresponsive database raises an error instead."""
         self._pending.append(claim)
         self._wake.set()
         if self._task is None or self._task.done():
             self._task = asyncio.create_task(self._run())
 
         try:
-            async with asyncio.timeout(wait_s):
-                await claim.granted
+            is_granted = await claim.granted
         except BaseException:  # also if the caller is cancelled
             await self.unlock(claim)
             raise
+
+        if not is_granted:
+            await self.unlock(claim)
+        return is_granted
 
     async def unlock(self, claim: Claim) -> None:
         """Release a market, or give up waiting for it."""
@@ -274,11 +287,11 @@ class Leases:
         return f"gig {activity}, process {os.getpid()} on {socket.gethostname()}"
 
     async def _try_locks(self) -> None:
-        # A session can lock a market twice, so leave out those that this process holds.
-        claims = {claim.market_id: claim for claim in reversed(self._pending) if claim.market_id not in self._held}
-        if not claims:
-            return
+        tried = list(self._pending)
+        sent_s = monotonic()
 
+        # A session can lock a market twice, so leave out those that this process holds.
+        claims = {claim.market_id: claim for claim in reversed(tried) if claim.market_id not in self._held}
         for row in await self.session.fetch("try_locks", list(claims)):
             if not row["locked"]:
                 continue
@@ -288,9 +301,14 @@ class Leases:
                 self._pending.remove(claim)
                 self._held[claim.market_id] = claim
                 claim.held = True
-                claim.granted.set_result(None)
+                claim.granted.set_result(True)
             else:  # its caller no longer waits
                 await self.session.fetch_if_open("unlock", claim.market_id)
+
+        for claim in tried:
+            claim.deadline_s = min(claim.deadline_s, monotonic() + claim.wait_s)
+            if sent_s >= claim.deadline_s and not claim.granted.done():
+                claim.granted.set_result(False)
 
     async def _check_epochs(self) -> None:
         """Report markets that another process has acquired, although no notification has arrived."""

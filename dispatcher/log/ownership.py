@@ -63,7 +63,7 @@ class MarketLock:
             take_over: Fence the holder by a new epoch, and end its connection if it does not release the lock.
             only_epoch: Take over only from the holder with this epoch. That also waits until the database can be
                 reached, so that a standby keeps its copy of the market through a failover.
-            wait_s: How long to wait. If it is infinite, also wait while the database cannot be reached.
+            wait_s: How long to wait for another holder. If it is infinite, also wait for an unreachable database.
 
         Raises:
             MarketHeld: The lock is not free in time, or the epoch is not ``only_epoch``. It describes the holder.
@@ -195,11 +195,12 @@ class MarketLock:
         """Return whether the lock was free within ``wait_s`` seconds."""
         while True:
             granted = asyncio.get_running_loop().create_future()
-            claim = Claim(store=self._store, purpose=self._purpose, changed=self._signalled.set, granted=granted)
+            claim = Claim(
+                store=self._store, purpose=self._purpose, changed=self._signalled.set, granted=granted, wait_s=wait_s
+            )
             try:
-                await self._leases.lock(claim, None if math.isinf(wait_s) else wait_s)
-            except TimeoutError:
-                return False
+                if not await self._leases.lock(claim):
+                    return False
             except DATABASE_ERRORS:
                 if not math.isinf(wait_s):
                     raise
