@@ -23,6 +23,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
+from load_tests.simulation.replay.idle_time import SimulatedCourier
 from matching.problem import Couriers, Problem
 
 # A new courier's acceptance rate. It has the weight of PRIOR_OFFERS offers, so one answer cannot move it to 0 or 1.
@@ -96,11 +97,11 @@ class _History:
 
 
 class Profiles:
-    """Tracks the couriers' answers during a replay. ``numbers`` maps each courier ID to its stable number."""
+    """Tracks the couriers' answers during a replay. ``couriers`` is the replay's own mapping, which can grow."""
 
-    def __init__(self, market: Market, numbers: Mapping[str, int]) -> None:
+    def __init__(self, market: Market, couriers: Mapping[str, SimulatedCourier]) -> None:
         self._market = market
-        self._numbers = numbers
+        self._couriers = couriers
         self._histories = defaultdict[str, _History](_History)
 
     def record_answers(self, events: list[events_pb.Event]) -> None:
@@ -163,7 +164,7 @@ class Profiles:
         history = self._histories[courier_id]
         book = queries.rating_book(self._market, courier_id)
         return CourierProfile(
-            number=self._numbers[courier_id],
+            number=self._couriers[courier_id].number,
             score=book.score(courier_id, now_us / SECOND, queries.score_rules(self._market)),
             offers=history.offers,
             accepted=history.accepted,

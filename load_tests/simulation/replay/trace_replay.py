@@ -102,7 +102,7 @@ class TraceReplay(Simulation):
             for courier_id, number in day.roster.number_couriers().items()
         }
 
-        self._profiles = Profiles(market, day.roster.number_couriers())
+        self._profiles = Profiles(market, self._couriers)
         if scenario.plugins.matcher or scenario.plugins.pay:
             self.observers.append(self._profiles.record_answers)
         if scenario.plugins.pay:
