@@ -293,7 +293,8 @@ def counterfactual(
         proposed = _build_changed_policy(rules.last_policy, change, policy)
         reasons = list_unevaluated(rules.last_policy, proposed) + (["--behaviour"] if behaviour else [])
         if not reasons:
-            preview = reprice_log(log, proposed, _parse_repricing_window(window, log, proposed), rules.event_count)
+            period = _parse_repricing_window(window, log, proposed)
+            preview = reprice_log(log, rules.last_policy, proposed, period, rules.event_count)
             _report_repricing(preview, policy or ", ".join(change or []), rules, out, as_json)
             return
 

@@ -23,9 +23,9 @@ from services.runtime.process import rare_collections
 METHOD = "The change only affects money, so the recorded work was repriced. No simulation or seeds were used."
 
 
-def reprice_log(log: Path, changed: Policy, window: Window, event_count: int) -> PolicyPreview:
+def reprice_log(log: Path, current: Policy, changed: Policy, window: Window, event_count: int) -> PolicyPreview:
     """Reprice the amounts that were posted within the window."""
-    repricing = Repricing(Market.new(), changed, window.start_us)
+    repricing = Repricing(Market.new(), current, changed, window.start_us)
     with rare_collections(), show_progress("Repricing", event_count) as report:
         for event in read_log(log):
             if timestamp_us(event.time) > window.end_us:

@@ -45,7 +45,7 @@ def summarise_preview(preview: PolicyPreview) -> list[tuple[str, str]]:
         counts = (f"{format_choice(KeptReason, kept.reason)}: {kept.count:,}" for kept in preview.kept)
         rows.append(("Payments kept as posted", ", ".join(counts)))
     if preview.policy_changes:
-        rows.append(("Policy changes", f"{preview.policy_changes} in this period; the baseline is the actual pay"))
+        rows.append(("Policy changes", f"{preview.policy_changes} in this period; the baseline uses current prices"))
     return [*rows, *unevaluated, ("Assumption", ASSUMPTION)]
 
 

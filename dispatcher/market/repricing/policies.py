@@ -8,6 +8,25 @@ from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import diff_policies
 from gig.v1.policy_pb2 import Policy
 
+# Prefixes of the parameters that set what work pays, but whose effect cannot be derived from the log.
+UNEVALUATED_PAY = (
+    "surge",
+    "cancellations",
+    "expenses",
+    "time_zone",
+    "payments.taximeter",
+    "jobs.cancellation_grace",
+    "jobs.late_tolerance",
+    "jobs.no_show_after",
+    "jobs.lost_contact",
+    "jobs.nobody_there",
+    "travel.straight_line",
+    "travel.planar",
+    "travel.roads",
+    "travel.utc_hours",
+    "travel.priced_vehicle",
+)
+
 
 def with_prices(base: Policy, proposed: Policy) -> Policy:
     """Return a copy of a policy with another's fares, pay, tax, wage, floors and surge amounts.

@@ -43,7 +43,7 @@ function describeWork({ couriers, fares, margin, repricedJobs = 0, completedJobs
     share: share(losers / couriers.length),
   });
   const caption = gettext("Pay without tips, largest loss first");
-  const heads = [gettext("actual pay"), gettext("new pay"), gettext("difference")].map((head) => [head, "number"]);
+  const heads = [gettext("current pay"), gettext("new pay"), gettext("difference")].map((head) => [head, "number"]);
   const payments = kept.map(({ reason, count }) => `${KEPT[reason]} (${count})`).join(", ");
   return [
     el("h3", {}, headline),
@@ -60,7 +60,7 @@ function describeWork({ couriers, fares, margin, repricedJobs = 0, completedJobs
     ),
     note(gettext("This is a short-run effect: it assumes that everyone works exactly as before.")),
     payments && note(gettext("Kept as paid: {payments}.", { payments })),
-    policyChanges && note(gettext("The policy changed during this period. The baseline is what was actually paid.")),
+    policyChanges && note(gettext("The policy changed during this period. The baseline uses current prices.")),
   ].filter(Boolean);
 }
 

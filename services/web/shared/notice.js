@@ -39,7 +39,9 @@ function showChange({ effectiveTime }, { newSentences, endingSentences, differen
 
 /** Return what the announced policy would have paid a courier, or an empty text if there is nothing to reprice. */
 async function describeOwnPay(courierId, currency) {
-  const { courier: { pay = {} } = {} } = await ask("OversightService/PreviewMyPay", { courierId });
+  const { courier: { pay = {} } = {}, cannotEstimate } = await ask("OversightService/PreviewMyPay", { courierId });
+  if (cannotEstimate)
+    return gettext("This change may raise or lower your pay. We cannot work out the amount from your past work.");
   if (!pay.before && !pay.after) return "";
   const amounts = { before: money(pay.before, currency), after: money(pay.after, currency) };
   return pay.before === pay.after
@@ -48,7 +50,7 @@ async function describeOwnPay(courierId, currency) {
         amounts,
       )
     : gettext(
-        "With this change, your last 30 days would have paid {after} instead of {before}, for the same work (without tips).",
+        "With this change, your last 30 days would have paid {after} instead of {before} at today's rates, for the same work (without tips).",
         amounts,
       );
 }

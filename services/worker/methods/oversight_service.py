@@ -120,7 +120,7 @@ class OversightService:
         return oversight_pb.PreviewPolicyResponse(preview=await self._previews.compute(proposed))
 
     async def preview_my_pay(self, call: Call[oversight_pb.PreviewMyPayRequest]) -> oversight_pb.PreviewMyPayResponse:
-        return oversight_pb.PreviewMyPayResponse(courier=await self._previews.find_courier(call.request.courier_id))
+        return await self._previews.preview_courier(call.request.courier_id)
 
     async def set_policy(self, call: Call[oversight_pb.SetPolicyRequest]) -> oversight_pb.SetPolicyResponse:
         request = call.request

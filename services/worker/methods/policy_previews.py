@@ -10,9 +10,9 @@ from dispatcher.core.errors import MarketUnavailable
 from dispatcher.core.times import DAY_US, SECOND
 from dispatcher.log.store import LogStore, open_pool
 from dispatcher.market import queries
-from dispatcher.market.repricing.policies import changes_prices, list_unevaluated
+from dispatcher.market.repricing.policies import UNEVALUATED_PAY, changes_prices, list_unevaluated
 from dispatcher.market.repricing.replay import Repricing
-from gig.v1.oversight_service_pb2 import PolicyPreview, RepricedCourier
+from gig.v1.oversight_service_pb2 import PolicyPreview, PreviewMyPayResponse
 from gig.v1.policy_pb2 import Policy
 from services.runtime.process import rare_collections
 from services.runtime.tasks import end_tasks
@@ -45,16 +45,16 @@ class PolicyPreviews:
         start_us = self._runtime.clock.now() - PERIOD_US
         try:
             with background_process(__name__) as process:
-                result = process.submit(reprice_log, self._dsn, self._runtime.market_id, proposed, start_us)
+                result = process.submit(reprice_log, self._dsn, self._runtime.market_id, current, proposed, start_us)
                 return await asyncio.wrap_future(result)
         except BrokenExecutor as error:
             raise MarketUnavailable("PREVIEW_FAILED", "the preview could not be computed: try again") from error
 
-    async def find_courier(self, courier_id: str) -> RepricedCourier | None:
-        """Return a courier's row under the announced policy, or None if there is nothing to reprice."""
+    async def preview_courier(self, courier_id: str) -> PreviewMyPayResponse:
+        """Return what the announced policy means for a courier's pay. Raises MarketUnavailable."""
         announced = await self._runtime.read(queries.announced_policy)
         if announced is None:
-            return None
+            return PreviewMyPayResponse()
 
         cache = self._memory().previews
         key = announced.SerializeToString(deterministic=True)
@@ -71,7 +71,12 @@ class PolicyPreviews:
         await asyncio.wait([task])
         if task.cancelled():
             raise MarketUnavailable("PREVIEW_FAILED", "the server stopped during the preview: try again")
-        return next((row for row in task.result().couriers if row.courier_id == courier_id), None)
+
+        preview = task.result()
+        if any(parameter.startswith(UNEVALUATED_PAY) for parameter in preview.unevaluated_parameters):
+            return PreviewMyPayResponse(cannot_estimate=True)
+        rows = (row for row in preview.couriers if row.courier_id == courier_id)
+        return PreviewMyPayResponse(courier=next(rows, None))
 
     async def stop(self) -> None:
         """Cancel the shared computations, which kills their processes."""
@@ -79,16 +84,16 @@ class PolicyPreviews:
         await end_tasks(self._running)
 
 
-def reprice_log(dsn: str, market_id: str, proposed: Policy, start_us: int) -> PolicyPreview:
+def reprice_log(dsn: str, market_id: str, current: Policy, proposed: Policy, start_us: int) -> PolicyPreview:
     """Reprice the work since a market time. Runs in a separate process."""
     with rare_collections():
-        return asyncio.run(_reprice_log(dsn, market_id, proposed, start_us))
+        return asyncio.run(_reprice_log(dsn, market_id, current, proposed, start_us))
 
 
-async def _reprice_log(dsn: str, market_id: str, proposed: Policy, start_us: int) -> PolicyPreview:
+async def _reprice_log(dsn: str, market_id: str, current: Policy, proposed: Policy, start_us: int) -> PolicyPreview:
     async with await open_pool(dsn, size=2) as pool, LogStore(pool, market_id).as_of_now() as log:
         market = await restore_before_time(log, start_us)
-        repricing = Repricing(market, proposed, start_us)
+        repricing = Repricing(market, current, proposed, start_us)
         async for event in log.read(market.sequence):
             repricing.add(event)
     return repricing.finish()

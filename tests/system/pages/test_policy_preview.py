@@ -5,6 +5,7 @@ from __future__ import annotations
 from playwright.async_api import Browser, expect
 
 from gig.client import AsyncOperatorClient
+from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
 from tests.support.browser import check_accessible
 from tests.support.previews import store_rides
@@ -49,3 +50,9 @@ async def test_a_pay_cut_is_previewed_at_the_desk_and_shown_to_the_courier(brows
         await press(page, "Menu")
         await page.get_by_role("link", name="My work and data").click()
         await expect(page.locator("#change")).to_contain_text("paid $18.00 instead of $20.00", timeout=PREVIEW_MS)
+
+        proposed = (await operator.policy()).announced.policy
+        proposed.ClearField("cancellations")
+        await operator.call(SetPolicyRequest(policy=proposed))
+        await page.reload()
+        await expect(page.locator("#change")).to_contain_text("may raise or lower your pay", timeout=PREVIEW_MS)

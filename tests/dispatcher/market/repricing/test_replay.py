@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections import Counter
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -131,7 +132,8 @@ def read_side(preview: oversight_pb.PolicyPreview, side: str) -> Counter[str]:
 
 
 def reprice(log: list[Event], proposed: Policy, start_us: int = 0) -> oversight_pb.PolicyPreview:
-    repricing = Repricing(Market.new(), proposed, start_us)
+    *_, current = (event.policy_set.policy for event in log if event.HasField("policy_set"))
+    repricing = Repricing(Market.new(), current, proposed, start_us)
     for event in log:
         repricing.add(event)
     return repricing.finish()
@@ -154,15 +156,20 @@ def test_the_policy_in_force_reproduces_the_posted_amounts_from_any_start(
 
 
 @costly()
-@given(policies(), policies(), st.integers(0, 1000))
-def test_another_policy_gives_what_a_market_with_that_policy_posts(old: Policy, new: Policy, seed: int) -> None:
-    log = work_month(old, seed, cancels=False)
-    unchanged = [event.SerializeToString() for event in log]
+@given(policies(), policies(), policies(), st.integers(0, 1000))
+def test_each_side_is_what_a_market_with_that_policy_posts_whatever_was_actually_paid(
+    earlier: Policy, current: Policy, proposed: Policy, seed: int
+) -> None:
+    harness = MarketHarness.after(work_month(earlier, seed, cancels=False))
+    harness.do(Command(oversight_pb.SetPolicyRequest(policy=current, operator_id="olu")))
 
-    preview = reprice(log, new)
+    unchanged = [event.SerializeToString() for event in harness.log]
 
-    assert read_side(preview, "after") == sum_posted(work_month(new, seed, cancels=False))
-    assert [event.SerializeToString() for event in log] == unchanged
+    preview = reprice(harness.log, proposed)
+
+    assert [event.SerializeToString() for event in harness.log] == unchanged
+    assert read_side(preview, "before") == sum_posted(work_month(current, seed, cancels=False))
+    assert read_side(preview, "after") == sum_posted(work_month(proposed, seed, cancels=False))
 
 
 def work_hour(harness: MarketHarness) -> list[Event]:
@@ -192,17 +199,35 @@ def test_a_new_floor_counts_before_its_pay_period_has_ended() -> None:
     assert reprice(work_hour(MarketHarness()), proposed).couriers[0].pay.after == 4500 + 6 * 20
 
 
-def test_the_baseline_is_what_was_paid_under_each_policy_of_the_period() -> None:
+@pytest.mark.parametrize(("floor", "guaranteed"), [(FLOORS[1], 3000), (FLOORS[2], 4500 + 6 * 20)])
+def test_removing_a_floor_is_a_loss_before_its_top_up_is_paid(floor: PayFloor, guaranteed: int) -> None:
+    current = policy.load("plain")
+    current.floors.append(floor)
+    still_online = work_hour(MarketHarness(current))[:-1]
+
+    (bo,) = reprice(still_online, policy.load("plain")).couriers
+
+    assert (bo.pay.before, bo.pay.after) == (guaranteed, 1551)
+
+
+def test_a_cut_after_a_larger_raise_is_a_loss() -> None:
     harness = MarketHarness()
     work_hour(harness)
     raised = policy.load("plain")
     raised.pays[0].base += 100
     harness.do(Command(oversight_pb.SetPolicyRequest(policy=raised, operator_id="olu")))
 
-    preview = reprice(work_hour(harness), raised)
+    cut = policy.load("plain")
+    cut.pays[0].base += 90
 
-    assert (preview.couriers[0].pay.before, preview.couriers[0].pay.after) == (1551 + 1651, 2 * 1651)
+    preview = reprice(work_hour(harness), cut)
+
+    assert (preview.couriers[0].pay.before, preview.couriers[0].pay.after) == (2 * 1651, 2 * 1641)
     assert (preview.policy_changes, preview.repriced_jobs) == (1, 2)
+
+    del cut.pays[0]
+    (bo,) = reprice(harness.log, cut).couriers
+    assert bo.pay.before == bo.pay.after == 1551 + 1651
 
 
 def test_a_metered_ride_keeps_its_fare_when_only_pay_changes() -> None:

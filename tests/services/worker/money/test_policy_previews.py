@@ -9,6 +9,7 @@ from unittest.mock import Mock
 import grpc
 import pytest
 
+from dispatcher.policy import apply_changes
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1.policy_pb2 import Policy
 from gig.v1.transparency_service_pb2 import EraseMyDataRequest
@@ -78,6 +79,19 @@ async def test_a_change_without_prices_is_named_and_not_replayed(market, replays
     assert await preview(market, policy) == expected
     assert await own_pay(market, "bo") is None
     replays.assert_not_called()
+
+
+@pytest.mark.parametrize("base", [1000, 1010])
+@pytest.mark.parametrize(
+    "change", ["jobs.cancellation_grace = '1s'", "cancellations = []", "travel.straight_line.circuity = 1.0"]
+)
+async def test_a_courier_gets_no_figure_that_would_omit_part_of_the_change(market, base: int, change: str) -> None:
+    await announce(market, apply_changes(flat_policy(base), change))
+
+    request = oversight_pb.PreviewMyPayRequest(courier_id="bo")
+    response = await market.oversight.PreviewMyPay(request, metadata=caller("courier", "bo"))
+
+    assert response == oversight_pb.PreviewMyPayResponse(cannot_estimate=True)
 
 
 async def test_a_courier_cannot_preview_the_pay_of_others(market) -> None:
