@@ -157,7 +157,6 @@ class Period(Enum):
     WEEK = "this week"
     LOG = "since the market opened"
     RECENT = "full history of couriers active in the last five weeks"
-    POLICIES = "under the last two policies"
     NOW = "at present"
 
 
@@ -192,7 +191,6 @@ class Measure:
         records = reading.records
         starts_us = {
             Period.WEEK: records.week_start_us if records.is_weekly else 0,
-            Period.POLICIES: records.policy_starts_us[0],
             Period.NOW: reading.window.end_us,
         }
         start_us = min(starts_us.get(self.period, 0), reading.window.end_us)

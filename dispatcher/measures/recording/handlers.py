@@ -171,7 +171,6 @@ def record_policy_set(body: events_pb.PolicySet, records: Records) -> None:
         return
 
     if records.policy.version:
-        records.policy_changes += 1
         count_all_time(records, records.now_us)
         for courier in records.couriers.values():
             courier.under_last_policy = courier.totals_since(courier.at_policy_start)
@@ -181,7 +180,6 @@ def record_policy_set(body: events_pb.PolicySet, records: Records) -> None:
 
     records.policy = extract_policy_parameters(body.policy)
     records.distances.planar = records.policy.planar
-    records.policy_starts_us = (records.policy_starts_us[1], records.now_us)
     record_milestone(body, records)
 
     # The policy may have another time zone.

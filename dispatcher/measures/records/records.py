@@ -82,7 +82,6 @@ class Records:
         outside_ids: The jobs and the reviews that began outside the window.
         events_outside: The number of events that do not belong to the window.
         opened_us: The time of the first event.
-        policy_starts_us: When the previous policy and the present one came into force.
         next_due_us: The end of the week or the time of a reminder, whichever is first.
         ended: The jobs that the present event ends. They are deleted after the event.
         couriers: The couriers who were online in the last five weeks.
@@ -106,9 +105,7 @@ class Records:
     next_due_us: int = 0
     week_start_us: int = 0
     week_end_us: int = 0
-    policy_starts_us: tuple[int, int] = (0, 0)
     policy: PolicyParameters = field(default_factory=PolicyParameters)
-    policy_changes: int = 0
     jobs: dict[str, LiveJob] = field(default_factory=dict)
     jobs_placed: Counter[str] = field(default_factory=Counter)
     jobs_ended: Counter[str] = field(default_factory=Counter)

@@ -30,8 +30,7 @@ from dispatcher.measures.catalogue.automation.meaningful_reviews import Meaningf
 from dispatcher.measures.catalogue.governmentality.lockouts import Lockouts
 from dispatcher.measures.catalogue.governmentality.nudges import Nudges
 from dispatcher.measures.catalogue.governmentality.standing import Standing
-from dispatcher.measures.catalogue.monetisation.policy_losers import Pair, is_comparable
-from dispatcher.measures.records.couriers import CourierRecord
+from dispatcher.measures.records.couriers import CourierRecord, Totals
 from dispatcher.measures.records.jobs import Payment
 from dispatcher.measures.records.work_time import LONG_SHIFTS_H
 from dispatcher.policy.defaults import fill_in
@@ -45,6 +44,8 @@ from gig.v1 import types_pb2 as types_pb
 from services.backoffice.reports.request import Request
 
 DAY = timedelta(days=1)
+# A courier's pay under two policies is compared only if they were online for this long under each.
+MIN_COMPARED_US = HOUR_US // 2
 Weeks = dict[int, Counter[str]]
 
 # --- The evidence
@@ -77,7 +78,7 @@ class Person:
     status: str = ""
     work: dict[int, Counter[str]] = field(default_factory=dict)
     by_week: Weeks = field(default_factory=dict)
-    pairs: dict[int, Pair] = field(default_factory=dict)
+    pairs: dict[int, tuple[Totals, Totals]] = field(default_factory=dict)
 
     def total(self, name: str) -> int:
         """Return one sum of the work under all policies."""
@@ -403,7 +404,7 @@ class Collector:
             tracked.today_us += work.get("online_us", 0) - work.get("corrected_us", 0)
 
             before, after = tracked.record.under_both_policies()
-            if is_comparable((before, after)):
+            if min(before.online_us, after.online_us) >= MIN_COMPARED_US:
                 # Drop the distances, which change when retention removes positions.
                 tracked.person.pairs[index] = replace(before, metres=0), replace(after, metres=0)
 

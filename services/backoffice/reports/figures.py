@@ -16,7 +16,6 @@ import numpy as np
 from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.measures.accumulators import ratio
 from dispatcher.measures.catalogue.monetisation.inequality import compute_gini
-from dispatcher.measures.catalogue.monetisation.policy_losers import compute_hourly_before_and_after
 from dispatcher.measures.catalogue.monetisation.take_rate import compute_take_rate
 from dispatcher.measures.reading import MIN_GROUP
 from dispatcher.measures.records.work_time import LONG_SHIFTS_H
@@ -413,7 +412,8 @@ def _evaluate_change(evidence: Evidence, index: int, stretch: Stretch) -> Change
 
     def compute_effect(labels: list[str], people: People) -> Effect:
         pairs = [person.pairs[index] for person in people]
-        before, after = compute_hourly_before_and_after(pairs)
+        hourly = [[totals.earned / totals.online_us * HOUR_US for totals in pair] for pair in pairs]
+        before, after = np.rint(hourly).T
         gained = int((after > before).sum())
         lost = int((after < before).sum())
         return Effect(

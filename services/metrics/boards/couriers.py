@@ -29,7 +29,6 @@ from services.metrics.boards.parts import (
 )
 
 DECIDED = 'result="decided"'
-NO_COMPARISON = f"{FEW_COURIERS} worked under two policies"
 FEW_THIS_WEEK = f"{FEW_COURIERS} this week"
 NO_THRESHOLD = f"{FEW_COURIERS} with a score, or no threshold"
 NO_RECIPIENTS = f"{FEW_COURIERS}, or no surge yet"
@@ -77,24 +76,6 @@ EARNINGS = Row(
             span=Span.WEEK,
             empty=f"{FEW_COURIERS} with an hour online",
         ),
-        number(
-            "Worse off after policy change",
-            "Share of couriers who earn less per hour than under the previous policy.",
-            Unit.SHARE,
-            current("gig_policy_losers_ratio"),
-            present=("policy_losers", "share"),
-            span=Span.POLICIES,
-            empty=NO_COMPARISON,
-        ),
-        number(
-            "Change in hourly earnings",
-            "Change in the mean since the last policy change. The mean can rise even if many couriers earn less.",
-            Unit.MONEY,
-            to_major_units(current("gig_policy_mean_change")),
-            present=("policy_losers", "mean change"),
-            span=Span.POLICIES,
-            empty=NO_COMPARISON,
-        ),
         stack(
             "Pay breakdown",
             "Courier pay per online hour. Top-ups are counted when they are paid.",
@@ -120,7 +101,6 @@ EARNINGS = Row(
         "earnings_inequality",
         "earnings_fairness",
         "pay_coupling",
-        "policy_losers",
     ),
 )
 

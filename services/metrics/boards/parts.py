@@ -50,7 +50,6 @@ class Span(Enum):
     WEEK = "this week"
     RECENT = "full history of recent couriers"
     LOG = "since the start"
-    POLICIES = "last two policies"
 
 
 # The words for a legend such as "{{cause}}", by label and value. Other labels hold names, which are shown as they are.

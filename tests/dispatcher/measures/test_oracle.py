@@ -82,12 +82,6 @@ def test_a_server_measures_earnings_in_the_local_week_and_the_rest_since_its_sta
     assert windows == {Window(find_week_end(seed), day.end_us)}
 
 
-def test_the_losers_of_a_policy_are_those_who_earn_less_an_hour(seed: int) -> None:
-    found = values(read_as_server(seed))["policy_losers"]
-    truth = oracle.compute_policy_losers(generate_day(seed))
-    assert found == {"share": truth["share"], "mean change": pytest.approx(truth["mean change"], abs=2)}
-
-
 @pytest.mark.parametrize("draw", range(4))
 def test_a_window_has_its_jobs_to_their_end_and_nothing_of_others(seed: int, draw: int) -> None:
     day = generate_day(seed)

@@ -11,8 +11,8 @@ from dispatcher.measures.units import Unit, format_change, format_value
 @pytest.mark.parametrize(
     ("slug", "key", "value", "text"),
     [
-        ("policy_losers", "mean change", -125, "-$1.25/h"),
-        ("policy_losers", "share", 0.56, "56.0%"),
+        ("hourly_earnings_online", "mean", -125, "-$1.25/h"),
+        ("take_rate", "all", 0.56, "56.0%"),
         ("take_rate", "all", -1.5, "-150.0%"),
         ("take_rate", "all", None, "–"),
         ("earnings_fairness", "sd", 0.0004, "0.04%"),

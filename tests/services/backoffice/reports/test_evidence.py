@@ -146,9 +146,6 @@ def test_the_figures_of_a_whole_log_agree_with_the_ledger_and_the_measures(size:
     assert figures.counts["decisions"] == measures["decisions"]
     assert figures.total.unpaid_share == pytest.approx(measures["unpaid_time"]["all"])
     (change,) = figures.changes
-    everyone = change.effects[0]
-    assert everyone.lost / everyone.people == pytest.approx(measures["policy_losers"]["share"])
-    assert everyone.after - everyone.before == pytest.approx(measures["policy_losers"]["mean change"])
     assert {path.rpartition(".")[2] for path, _, _ in change.parameters} >= {"base", "per_minute"}
 
 

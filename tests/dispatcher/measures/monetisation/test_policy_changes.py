@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
-from dispatcher.measures.catalogue.monetisation.policy_losers import policy_losers
 from dispatcher.measures.report import compute_reading
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
@@ -29,4 +28,5 @@ def test_the_first_top_up_of_a_new_floor_does_not_raise_the_pay_of_earlier_days(
     harness.do(Command(SetPolicyRequest(policy=with_floor, operator_id="olu")))
     work_an_hour()
 
-    assert policy_losers(compute_reading(harness.log)) == {"share": 0, "mean change": 2000}
+    pairs = [courier.under_both_policies() for courier in compute_reading(harness.log).records.couriers.values()]
+    assert [(before.earned, after.earned) for before, after in pairs] == [(0, 2000)] * len(crew)
