@@ -12,6 +12,12 @@ earlier form.
 
 In 0.4.0, the snapshot contains a corrected job of Bo, Ann's hidden rating of Bo with a comment, a held toll of Di,
 Cy's open ride, and idempotency keys. Bo's hidden rating of Ann and a tip follow the snapshot.
+
+In 0.5.0, ten couriers have driven in slow traffic, so the snapshot contains learned ETAs and a traffic factor of about
+1.4. Pay per km has fallen from $1.10 to $1.00, and $1.25 is announced for the next day. Two rides, Cy's open ride and a
+tip follow the snapshot. The stored audit has too little data for any of its six tests, and report.json is an evaluation
+that covers the pay cut. "next_ride" in expected.json has the ETAs of a ride placed at the time of the last event.
+backup-folders.txt contained an absolute path, so it was removed from both archives and from the manifest.
 """
 
 from __future__ import annotations
@@ -23,6 +29,7 @@ import asyncpg
 
 V0_3_0 = Path(__file__).with_name("0.3.0")
 V0_4_0 = Path(__file__).with_name("0.4.0")
+V0_5_0 = Path(__file__).with_name("0.5.0")
 
 
 async def load_dump(connection: asyncpg.Connection, path: Path) -> None:

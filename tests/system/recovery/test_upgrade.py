@@ -7,6 +7,7 @@ import shutil
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from dataclasses import dataclass
+from datetime import datetime
 from operator import attrgetter
 from pathlib import Path
 from typing import Any
@@ -14,10 +15,11 @@ from typing import Any
 import asyncpg
 import pytest
 from google.protobuf import symbol_database
-from google.protobuf.json_format import Parse, ParseDict
+from google.protobuf.json_format import MessageToDict, Parse, ParseDict
 
 from dispatcher.core.errors import OlderDatabase
 from dispatcher.core.messages import copy_message
+from dispatcher.core.times import SECOND
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, open_pool
@@ -35,22 +37,25 @@ from gig.v1.job_pb2 import JobMoney, JobState
 from gig.v1.log_service_pb2 import GetCheckpointRequest, GetReceiptRequest, Receipt
 from gig.v1.months_pb2 import GetTimesheetRequest, GetTimesheetResponse
 from gig.v1.offer_pb2 import Offer
-from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest
+from gig.v1.oversight_service_pb2 import ClaimReviewRequest, DecideReviewRequest, GetPolicyRequest
 from gig.v1.pay_service_pb2 import GetStatementRequest
 from gig.v1.rating_service_pb2 import ListRatingsRequest
+from gig.v1.transparency_service_pb2 import GetMarketMeasuresRequest
 from gig.v1.types_pb2 import PriceLineKind
 from load_tests.load_generator.people.tokens import Wallet
 from services.edge.auth.issuing import load_development_issuer
 from services.local.postgres import EmbeddedPostgres
+from services.worker.recovery.snapshots import restore_latest
 from tests.support.clients import next_of
-from tests.support.kit import THERE, MarketHarness
+from tests.support.kit import HERE, THERE, MarketHarness, north
 from tests.support.logs import violations
+from tests.support.market.offers import why
 from tests.support.market.scheduling import confirm, until_pickup
 from tests.support.market_folder import MarketFolder
-from tests.support.versions import V0_3_0, V0_4_0, load_dump
+from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, load_dump
 from tests.system.in_process import NO_LIMITS, ServerTask, new_database
 
-VERSIONS = {"0.3.0": V0_3_0, "0.4.0": V0_4_0}
+VERSIONS = {"0.3.0": V0_3_0, "0.4.0": V0_4_0, "0.5.0": V0_5_0}
 every_version = pytest.mark.parametrize("version", VERSIONS)
 every_source = pytest.mark.parametrize("source", ["snapshot", "events alone"])
 
@@ -112,6 +117,19 @@ async def directory(postgres: EmbeddedPostgres, tmp_path: Path, version: str, so
 
     yield Directory(tmp_path, dsn, connection, expected)
     await connection.close()
+
+
+@pytest.fixture
+async def recovered(directory: Directory, source: str) -> MarketHarness:
+    """Return the market without a server, so that its clock stays at the last event until the test moves it."""
+    async with await open_pool(directory.dsn, size=1) as pool:
+        market, _ = await restore_latest(LogReader(pool, "main"))
+    assert market.sequence == (directory.expected["snapshot"] if source == "snapshot" else 0)
+
+    harness = MarketHarness.after(await directory.events())
+    market.apply(harness.log[market.sequence :])
+    harness.market = market
+    return harness
 
 
 async def read_statement(operator: AsyncOperatorClient, worker_id: str) -> list[str]:
@@ -229,6 +247,68 @@ async def test_the_hold_can_be_released_and_the_ride_finished(directory: Directo
     ledger, _ = check_ledger(events)
     assert (ledger.workers["cy"], ledger.workers["di"]) == (577, 577 + 690)
     assert violations(events) == []
+
+
+@pytest.mark.parametrize("version", ["0.5.0"])
+@every_source
+async def test_the_audit_the_announcement_and_the_open_ride_carry_over(directory: Directory) -> None:
+    expected = directory.expected
+    async with (
+        directory.server() as server,
+        directory.operator(server) as operator,
+        directory.courier(server, "cy") as cy,
+    ):
+        audit = (await operator.call(GetMarketMeasuresRequest())).audit
+        announced = (await operator.call(GetPolicyRequest())).announced
+        await complete_the_ride(directory, operator, cy)
+
+    served = [MessageToDict(finding) for finding in audit.findings if finding.test != "rising_take_rate"]
+    assert served == [finding for finding in expected["audit"]["findings"] if finding["test"] != "rising_take_rate"]
+    assert audit.create_time.ToJsonString() == expected["audit"]["create_time"]
+
+    assert announced.policy.pays[0].per_km == 125
+    assert announced.effective_time.ToJsonString() == expected["effective_time"]
+    assert violations(await directory.events()) == []
+
+
+@pytest.mark.parametrize("version", ["0.5.0"])
+@every_source
+async def test_the_announced_pay_takes_effect_on_time(directory: Directory, recovered: MarketHarness) -> None:
+    effective_s = datetime.fromisoformat(directory.expected["effective_time"]).timestamp()
+    recovered.wait(effective_s - recovered.now / SECOND - 1)
+    assert queries.policy(recovered.market).pays[0].per_km == 100
+
+    recovered.wait(1)
+    assert queries.policy(recovered.market).pays[0].per_km == 125
+
+
+@pytest.mark.parametrize("version", ["0.5.0"])
+@every_source
+async def test_a_new_ride_gets_the_learned_etas(directory: Directory, recovered: MarketHarness) -> None:
+    expected = directory.expected["next_ride"]
+    job = recovered.place(pickup=north(3000, 1500), dropoff=HERE)
+    assert MessageToDict(job.arrival, preserving_proto_field_name=True) == expected["arrival"]
+
+    recovered.round()
+    events = recovered.answer(recovered.job().offer_id, expected["courier_id"])
+    [announced] = events[0].offer_answered.expected
+    assert MessageToDict(announced, preserving_proto_field_name=True) == expected["announced"]
+
+
+@pytest.mark.parametrize("version", ["0.5.0"])
+async def test_every_logged_round_verifies(directory: Directory, recovered: MarketHarness) -> None:
+    job_ids = directory.expected["job_ids"].values()
+    reruns = [rerun for job_id in job_ids for rerun in why(recovered, "di", job_id).rounds]
+    logged = [event.sequence for event in recovered.log if event.HasField("round_settled")]
+    assert [rerun.round_sequence for rerun in reruns if rerun.verified] == logged
+
+
+@pytest.mark.parametrize("version", ["0.5.0"])
+async def test_the_figures_of_the_issued_report_verify(directory: Directory) -> None:
+    report = str(V0_5_0 / "report.json")
+    folder = MarketFolder(directory.path)
+    printed = await folder.gig("report", "verify", report, "--figures-only", "--database-url", directory.dsn)
+    assert f"agrees with events 1 to {directory.expected['events']} " in printed
 
 
 @every_version
