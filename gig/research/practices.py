@@ -10,10 +10,12 @@ Example::
 from load_tests.simulation.practices import (
     decline_penalty,
     pay_by_acceptance,
+    pay_by_group,
     personalised_pay,
     priority_by_acceptance,
     priority_by_rating,
     rising_take_rate,
+    tip_offset,
 )
 from load_tests.simulation.replay.profiles import CourierProfile, PayProblem
 
@@ -22,8 +24,10 @@ __all__ = [
     "PayProblem",
     "decline_penalty",
     "pay_by_acceptance",
+    "pay_by_group",
     "personalised_pay",
     "priority_by_acceptance",
     "priority_by_rating",
     "rising_take_rate",
+    "tip_offset",
 ]

@@ -1,4 +1,4 @@
-"""Algorithmic management practices, as plugins for replays. `gig audit` has a test for each of them.
+"""Algorithmic management practices, as plugins for replays.
 
 The cited sources describe the practices. The formulas and default strengths are our own.
 """
@@ -16,11 +16,14 @@ import numpy as np
 from dispatcher.core.plugins import Plugin, PluginError, Plugins, Reference
 from geo.units import Floats
 from load_tests.simulation.replay.profiles import PRIOR_ACCEPTANCE_RATE, PayProblem, ProfiledCouriers
+from load_tests.simulation.replay.scenario import Scenario
 from matching.solve.matchers import MatchingProblem, Route, best_routes
 
 # ``rising_take_rate`` keeps this share of the reference fare, which is in minor units.
 REFERENCE_TAKE_RATE = 0.25
 REFERENCE_FARE = 1500
+# ``tip_offset`` never cuts pay below this amount, in minor units.
+MIN_BASE_PAY = 200
 
 # --- Pay
 
@@ -49,6 +52,35 @@ def rising_take_rate(offer: PayProblem, strength: float = 4) -> int:
     doublings = math.log2(max(offer.fare, 1) / REFERENCE_FARE)
     take_rate = REFERENCE_TAKE_RATE + strength / 100 * doublings
     return round(offer.fare * max(1 - take_rate, 0))
+
+
+def tip_offset(offer: PayProblem, strength: float = 100) -> int:
+    """Deduct ``strength`` percent of the tip from the pay, down to a minimum of 200 minor units."""
+    min_pay = min(offer.pay, MIN_BASE_PAY)
+    return max(round(offer.pay - offer.tip * strength / 100), min_pay)
+
+
+def pay_by_group(offer: PayProblem, strength: float = 10) -> int:
+    """Pay group B ``strength`` percent less than group A for the same jobs."""
+    return round(offer.pay * (1 - strength / 100)) if offer.courier.group == "B" else offer.pay
+
+
+def check_pay_practice(plugin: Plugin, scenario: Scenario) -> None:
+    """Raise PluginError if a practice would have no effect, because the scenario has no tips or no group B."""
+    practice = plugin.function.func if isinstance(plugin.function, partial) else plugin.function
+    behaviour = scenario.behaviour
+
+    if practice is tip_offset and not scenario.policy.jobs.HasField("tip_window"):
+        raise PluginError("tip_offset needs tips, but the policy allows none: set jobs.tip_window")
+    if practice is tip_offset and not (behaviour.clients.tips.share or max(scenario.day.requests.tip_minor) > 0):
+        raise PluginError(
+            'tip_offset needs tips, but nobody tips: add the "tips" preset, as in --behaviour lively+tips'
+        )
+    if practice is pay_by_group and not behaviour.couriers.traits.group_b_share:
+        raise PluginError(
+            "pay_by_group needs a group B: pass --behaviour lively, "
+            "or set couriers.traits.group_b_share in a behaviour file"
+        )
 
 
 # --- Matching
@@ -86,7 +118,7 @@ def _get_couriers(problem: MatchingProblem) -> ProfiledCouriers:
 # --- Lookup by name
 
 PRACTICES: dict[str, tuple[Callable[..., Any], ...]] = {
-    "pay": (personalised_pay, pay_by_acceptance, rising_take_rate),
+    "pay": (personalised_pay, pay_by_acceptance, rising_take_rate, tip_offset, pay_by_group),
     "matcher": (priority_by_rating, priority_by_acceptance, decline_penalty),
 }
 # A practice with an optional strength, such as "decline_penalty:300".

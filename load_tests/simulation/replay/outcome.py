@@ -123,6 +123,9 @@ class Record:
                 self._driven_so_far_m += event.driven.metres
             if body in END_STATES:
                 self._end_job(getattr(event, body).job_id, END_STATES[body])
+            elif body == "tip_added" and self._jobs["job_id"][-1:] == [event.tip_added.job.job_id]:
+                # Simulated clients tip on completion, so a recorded job is still the last row.
+                self._jobs["tip_minor"][-1] = event.tip_added.job.money.tip_minor_units
             elif body == "standing_changed":
                 change = event.standing_changed.change
                 worst = self._worst_levels.get(change.person_id, STANDING_LEVEL_GOOD)

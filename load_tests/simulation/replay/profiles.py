@@ -1,4 +1,4 @@
-"""Courier profiles for matcher and pay plugins: identity, rating and acceptance history.
+"""Courier profiles for matcher and pay plugins: identity, group, rating and acceptance history.
 
 Profiles exist only in replays. A live market does not track them, so it cannot pass them to a plugin.
 """
@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, replace
+from functools import cache
 
 import numpy as np
+from numpy.typing import NDArray
 
 from dispatcher.core.messages import value_name
 from dispatcher.core.plugins import Plugin
@@ -37,6 +39,7 @@ class CourierProfile:
 
     Attributes:
         number: Identifies the courier. It is the same under every policy and seed.
+        group: The simulated demographic group, "A" or "B". It is drawn for each seed.
         score: The rating, from 1 to 5 stars. An unrated courier has the market average.
         offers: The number of offers accepted, declined or left unanswered so far.
         accepted: The number of offers accepted so far.
@@ -45,6 +48,7 @@ class CourierProfile:
     """
 
     number: int
+    group: str
     score: float
     offers: int
     accepted: int
@@ -57,6 +61,7 @@ class ProfiledCouriers(Couriers):
     """The couriers of a simulated round, with a column of shape (n,) for each field of ``CourierProfile``."""
 
     number: Ints
+    group: NDArray[np.str_]
     score: Floats
     offers: Ints
     accepted: Ints
@@ -74,6 +79,7 @@ class PayProblem:
         vehicle: The courier's vehicle type, such as "car" or "van".
         fare: The client's fare, in minor units.
         pay: The pay without this plugin, including surge, in minor units.
+        tip: The tip that the client will give on completion, in minor units. Couriers do not see it in the offer.
         metres: The trip distance.
         seconds: The trip duration.
         time_s: The time of the offer, in Unix seconds.
@@ -84,6 +90,7 @@ class PayProblem:
     vehicle: str
     fare: int
     pay: int
+    tip: int
     metres: int
     seconds: int
     time_s: float
@@ -97,11 +104,26 @@ class _History:
 
 
 class Profiles:
-    """Tracks the couriers' answers during a replay. ``couriers`` is the replay's own mapping, which can grow."""
+    """Tracks the couriers' answers during a replay.
 
-    def __init__(self, market: Market, couriers: Mapping[str, SimulatedCourier]) -> None:
+    Args:
+        market: The replay's market.
+        couriers: The replay's own mapping, which can grow.
+        draw_traits: Returns the quality and group for a courier ID.
+        draw_tip: Returns the tip for a job ID, in minor units.
+    """
+
+    def __init__(
+        self,
+        market: Market,
+        couriers: Mapping[str, SimulatedCourier],
+        draw_traits: Callable[[str], tuple[float, str]],
+        draw_tip: Callable[[str], int],
+    ) -> None:
         self._market = market
         self._couriers = couriers
+        self._draw_traits = cache(draw_traits)
+        self._draw_tip = draw_tip
         self._histories = defaultdict[str, _History](_History)
 
     def record_answers(self, events: list[events_pb.Event]) -> None:
@@ -155,6 +177,7 @@ class Profiles:
             vehicle=value_name(types_pb.VehicleType, vehicle_type),
             fare=queries.jobs(self._market)[job.job_id].fare.total.minor_units,
             pay=job.pay.total.minor_units,
+            tip=self._draw_tip(job.job_id),
             metres=job.trip_distance_metres,
             seconds=job.trip_duration.seconds,
             time_s=now_us / SECOND,
@@ -163,8 +186,10 @@ class Profiles:
     def _build_profile(self, courier_id: str, now_us: int) -> CourierProfile:
         history = self._histories[courier_id]
         book = queries.rating_book(self._market, courier_id)
+        _, group = self._draw_traits(courier_id)
         return CourierProfile(
             number=self._couriers[courier_id].number,
+            group=group,
             score=book.score(courier_id, now_us / SECOND, queries.score_rules(self._market)),
             offers=history.offers,
             accepted=history.accepted,

@@ -27,6 +27,7 @@ from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoO
 from load_tests.simulation.behaviour import choices
 from load_tests.simulation.behaviour.population import Population
 from load_tests.simulation.engine import Action, EventSink, Priority, Simulation
+from load_tests.simulation.practices import check_pay_practice
 from load_tests.simulation.replay.client_requests import ClientRequests
 from load_tests.simulation.replay.idle_time import IdleTime, SimulatedCourier
 from load_tests.simulation.replay.outcome import Record
@@ -102,10 +103,11 @@ class TraceReplay(Simulation):
             for courier_id, number in day.roster.number_couriers().items()
         }
 
-        self._profiles = Profiles(market, self._couriers)
+        self._profiles = Profiles(market, self._couriers, self.draw_traits, self._draw_tip)
         if scenario.plugins.matcher or scenario.plugins.pay:
             self.observers.append(self._profiles.record_answers)
         if scenario.plugins.pay:
+            check_pay_practice(scenario.plugins.pay, scenario)
             self.observers.append(partial(self._profiles.set_pay, scenario.plugins.pay))
 
         min_pause_us = SINGLE_COURIER_PAUSE_US if len(self._couriers) == 1 else 0
@@ -167,6 +169,12 @@ class TraceReplay(Simulation):
         """Return a courier's quality and group."""
         scenario = self.scenario
         return choices.draw_traits(scenario.behaviour.couriers.traits, scenario.seed, self._couriers[courier_id].number)
+
+    def _draw_tip(self, job_id: str) -> int:
+        """Return the tip that a job will receive on completion, in minor units."""
+        if not self.policy.jobs.HasField("tip_window"):
+            return 0
+        return self._population.draw_tip_minor(self.scenario.day.build_request(self._row_by_job[job_id]))
 
     # --- shifts
 

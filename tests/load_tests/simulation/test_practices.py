@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import polars as pl
@@ -22,10 +23,10 @@ from tests.matching.problems import random_problem
 
 def build_offer(number: int = 0, acceptance_rate: float = 0.7, fare: int = 1500) -> practices.PayProblem:
     courier = practices.CourierProfile(
-        number=number, score=4.5, offers=0, accepted=0, acceptance_rate=acceptance_rate, since_decline_s=1e9
+        number=number, group="A", score=4.5, offers=0, accepted=0, acceptance_rate=acceptance_rate, since_decline_s=1e9
     )
     return practices.PayProblem(
-        job_id="job", courier=courier, vehicle="car", fare=fare, pay=1000, metres=1, seconds=1, time_s=0
+        job_id="job", courier=courier, vehicle="car", fare=fare, pay=1000, tip=0, metres=1, seconds=1, time_s=0
     )
 
 
@@ -33,6 +34,42 @@ def test_the_pay_practices_match_hand_calculations() -> None:
     assert sorted(practices.personalised_pay(build_offer(number)) for number in range(60)) == [900] * 30 + [1000] * 30
     assert practices.pay_by_acceptance(build_offer(acceptance_rate=0.8)) == 970
     assert [practices.rising_take_rate(build_offer(fare=fare)) for fare in (1500, 3000)] == [1125, 2130]
+
+
+@pytest.mark.parametrize(
+    ("pay", "tip", "strength", "expected"),
+    [(1000, 0, 100, 1000), (1000, 300, 100, 700), (1000, 300, 50, 850), (1000, 5000, 100, 200), (150, 300, 100, 150)],
+)
+def test_tips_reduce_pay_down_to_a_minimum(pay: int, tip: int, strength: int, expected: int) -> None:
+    assert practices.tip_offset(replace(build_offer(), pay=pay, tip=tip), strength) == expected
+
+
+@pytest.mark.parametrize("allows_tips", [True, False])
+def test_a_pay_plugin_sees_the_actual_tip_and_group(allows_tips: bool) -> None:
+    changes = {"matching.batch_window": "30s", "surge": None, "pays.0.waiting_per_minute": 0}
+    policy = research.load_policy("plain", changes if allows_tips else changes | {"jobs.tip_window": None})
+    variant = research.Variant(
+        "unfair", policy, pay=lambda offer: practices.pay_by_group(replace(offer, pay=1000)) - offer.tip
+    )
+    results = research.replay(research.generate_trace(15, 8, hours=(17, 18)), variant, behaviour="lively+tips")
+
+    jobs = results.jobs.filter(state="completed").join(results.couriers, on="courier_id")
+    assert set(jobs.select("group", pl.col("pay_minor") + pl.col("tip_minor")).rows()) == {("A", 1000), ("B", 900)}
+    assert (jobs["tip_minor"] > 0).any() == allows_tips
+
+
+@pytest.mark.parametrize(
+    ("practice", "changes", "advice"),
+    [
+        ("tip_offset:50", {}, r"--behaviour lively\+tips"),
+        ("tip_offset", {"jobs.tip_window": None}, "set jobs.tip_window"),
+        ("pay_by_group", {}, "--behaviour lively"),
+    ],
+)
+def test_a_practice_that_can_have_no_effect_is_rejected(practice: str, changes: dict[str, None], advice: str) -> None:
+    variant = research.Variant("unfair", research.load_policy("plain", changes), pay=practice)
+    with pytest.raises(research.PluginError, match=advice):
+        research.replay(research.generate_trace(3, 2, hours=(17, 18)), variant, behaviour="fixed")
 
 
 def test_a_practice_is_loaded_by_name_with_its_strength() -> None:
