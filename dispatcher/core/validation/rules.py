@@ -13,6 +13,7 @@ from buf.validate import validate_pb2
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, OneofDescriptor
 from google.protobuf.duration_pb2 import Duration
 from google.protobuf.message import Message
+from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.messages import copy_message, get_descriptor
@@ -62,6 +63,14 @@ def find_rule_violations(message: Message) -> list[Violation]:
     return list(texts_by_path.items())
 
 
+@cache
+def find_required_fields(message: Descriptor) -> frozenset[str]:
+    """Return the fields without which a message is invalid."""
+    empty_message = GetMessageClass(message)()
+    invalid_paths = frozenset(path for path, _ in find_rule_violations(empty_message))
+    return invalid_paths & {*message.fields_by_name}
+
+
 def _truncate_columns(message: Message) -> Message:
     """Return the message with only the first value of each column (a long list of numbers).
 
@@ -94,10 +103,11 @@ def _find_columns(descriptor: Descriptor) -> tuple[str, ...]:
 
 
 def _format_path(violation: protovalidate.Violation) -> str:
-    """Return the violated field as a dotted path."""
+    """Return the violated field as a dotted path. Oneof names are left out, because callers never write them."""
     return ".".join(
         element.field_name + (f"[{element.subscript.value}]" if element.subscript else "")
         for element in _get_path_elements(violation)
+        if element.field_number
     )
 
 
@@ -135,7 +145,7 @@ def _describe_violation(message: Message, violation: protovalidate.Violation) ->
         parent = _find_field(get_descriptor(message), names[:-1])
         parent_type = get_descriptor(message) if parent is None else parent.message_type
         group = parent_type.oneofs_by_name[names[-1]]
-        return f"exactly one of its fields is required: {', '.join(member.name for member in group.fields)}"
+        return f"exactly one of these fields is required: {', '.join(member.name for member in group.fields)}"
     if rule == "string.pattern":
         return _describe_pattern(sentence) if _get_violating_value(message, violation) else "is required"
     if rule.startswith("enum.") and field is not None and field.enum_type is not None:

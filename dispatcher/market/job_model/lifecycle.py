@@ -133,6 +133,14 @@ _ADVICE = {
     (ASSIGNED, Step.COMPLETE): ". Report PICKED_UP first",
     (AT_PICKUP, Step.REACH_DROPOFF): ". Report PICKED_UP first",
     (AT_PICKUP, Step.COMPLETE): ". Report PICKED_UP first",
+    (PICKED_UP, Step.CANCEL): ". Ask the dispatch desk to end it, or change its drop-off with QuoteChange",
+    (CANCELLED, Step.PLACE): ". Request a new quote",
+    (EXPIRED, Step.PLACE): ". Request a new quote",
+}
+# Messages for a step that was already taken.
+_REPEATED = {(AT_PICKUP, Step.ARRIVE): "you have already reported the arrival. Report PICKED_UP next"} | {
+    (state, Step.PLACE): "its quote was already used. Request a new quote to place another job"
+    for state in (SCHEDULED, QUEUED, ASSIGNED, AT_PICKUP, PICKED_UP, COMPLETED, FAILED)
 }
 
 # Reports that choose how a job goes on after a failed stop. They change its stops, and not its state.
@@ -162,9 +170,10 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState.ValueType:
     state = _NEXT_STATES.get((job.state, step))
     if state is None:
         advice = _ADVICE.get((job.state, step), "")
+        problem = _REPEATED.get((job.state, step), f"you cannot {step.value} now{advice}")
         raise WrongState(
             "JOB_STATE",
-            f"job {job.job_id!r} is {state_name(job.state)}: you cannot {step.value} now{advice}",
+            f"job {job.job_id!r} is {state_name(job.state)}: {problem}",
             job_id=job.job_id,
             state=state_name(job.state),
             step=step.name,

@@ -155,7 +155,7 @@ def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context
     """Place a job at the price and with the promise that were quoted, if the market still accepts it."""
     now_us = context.now_us
     if request.quote_id not in state.jobs:
-        raise NotFound("job", request.quote_id, f"there is no quote {request.quote_id!r}")
+        raise NotFound("job", request.quote_id, f"no quoted job has the id {request.quote_id!r}: request a new quote")
 
     quoted_job = get_client_job(state, request.quote_id, request.client_id)
     next_state(lifecycle.without_offer(quoted_job), Step.PLACE)

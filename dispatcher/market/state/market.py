@@ -297,7 +297,7 @@ class MarketState:
     def courier(self, courier_id: str) -> courier_pb.Courier:
         """Return a courier. Raise NotFound."""
         if courier_id not in self.couriers:
-            raise NotFound("courier", courier_id)
+            raise NotFound("courier", courier_id, f"courier {courier_id!r} has not started a shift: go online first")
         return self.couriers[courier_id]
 
     def is_online(self, courier_id: str) -> bool:

@@ -51,10 +51,7 @@ REMEMBERED_JOBS = 1000
 MAX_RECIPIENTS = 3
 # The limit of StopDetails.instructions.
 MAX_INSTRUCTIONS = 1000
-NO_SOURCE = (
-    "this market cannot look up addresses: send positions, or ask the operator to prepare a map with gig travel roads "
-    "and serve it with --roads, or to set --geocoder"
-)
+NO_SOURCE = "this market cannot look up addresses: send a position with latitude and longitude instead"
 
 
 class Addresses:

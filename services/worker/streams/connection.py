@@ -200,7 +200,7 @@ class Connection:
         number = message.number
         if not queries.accepts_positions(runtime.market, self._courier_id):
             text = "the courier is offline: go online before you send locations, and send none during a break"
-            status = errors.build_status(grpc.StatusCode.FAILED_PRECONDITION, text, [])
+            status = errors.with_reason(grpc.StatusCode.FAILED_PRECONDITION, "COURIER_OFFLINE", text)
             self._send_refusal(courier_pb.Refusal(number=number, status=status))
             return
 

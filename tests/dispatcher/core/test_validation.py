@@ -371,7 +371,7 @@ def test_error_messages_name_the_full_path() -> None:
     assert dict(find_message_violations(job_service_pb.PlaceJobRequest(client_id="a b"))) == {
         "request_id": "is required",
         "client_id": "must be 1 to 128 letters, digits or ._:@-",
-        "what": "exactly one of its fields is required: quote_id, spec",
+        "": "exactly one of these fields is required: quote_id, spec",
     }
 
 

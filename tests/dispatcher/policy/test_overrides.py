@@ -63,7 +63,7 @@ def test_remove_leaves_out_tables_lists_and_values_before_the_file_is_applied() 
         ({"remove": ["fares"]}, "fares: is required, and cannot be removed"),
         ({"remove": ["currency_code"]}, "currency_code: is required, and cannot be removed"),
         ({"remove": ["surge.cap_percent"]}, "surge.cap_percent: is required, and cannot be removed"),
-        ({"remove": ["travel.straight_line"]}, "travel.model: .*required: straight_line, planar, roads"),
+        ({"remove": ["travel.straight_line"]}, "travel: .*required: straight_line, planar, roads"),
         ({"travel": MODELS}, "travel.roads: cannot be combined with straight_line, planar"),
         ({"currencyCode": "EUR"}, "changes from USD to EUR"),
     ],

@@ -39,7 +39,7 @@ async def test_a_prepared_map_gives_its_market_addresses(tmp_path) -> None:
         near, far = (json.dumps({"position": {"latitude": north, "longitude": 1.501}}) for north in (42.5, -42.5))
         assert "Carrer Major 5, AD100 Aldosa" in await gig("call", "JobService/ReverseGeocode", near)
         assert await gig("call", "JobService/ReverseGeocode", far) == "{}\n"
-        assert "--geocoder" in await gig(*search, market="plain")
+        assert "cannot look up addresses" in await gig(*search, market="plain")
         assert "quote" in await quote("Carrer Major 7")
         candidates = (await quote("Carrer Major 5"))["details"][-1]
         assert (candidates["type"], candidates["debug"]["field"]) == ("gig.v1.AddressCandidates", "spec.pickup.address")

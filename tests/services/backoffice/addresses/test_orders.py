@@ -11,7 +11,7 @@ from dispatcher import policy
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.messages import find_messages
 from dispatcher.core.roles import Role
-from gig.client import AsyncRiderClient, InvalidRequest, Recurrence, Unavailable, WrongState, ride
+from gig.client import AsyncRiderClient, InvalidRequest, Recurrence, Unavailable, ride
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1.types_pb2 import Place
 from services.backoffice.addresses.geocoders import Geocoder
@@ -25,6 +25,7 @@ from services.edge.markets.choice import choose_market
 from tests.support.addresses import ALDOSA, BIXES, beside
 from tests.support.hand_market import hand_market
 from tests.support.interventions import move_stop
+from tests.support.reasons import raises_reason
 from tests.support.signing import WALLET
 
 HOUSE = "7 Carrer Major"
@@ -122,7 +123,7 @@ async def test_a_market_without_addresses_says_what_to_do(pool, postgres, tmp_pa
         hand_market(pool, postgres, tmp_path, policy.load("plain")) as market,
         AsyncRiderClient(f"127.0.0.1:{market.port}", "ann", WALLET.token("client", "ann")) as rider,
     ):
-        with pytest.raises(WrongState, match=r"spec\.dropoff\.address: .*--roads.*--geocoder"):
+        with raises_reason("NO_GEOCODER", match=r"spec\.dropoff\.address: .*send a position"):
             await rider.place(ride(ALDOSA, HOSPITAL))
 
 

@@ -11,6 +11,7 @@ from datetime import timedelta
 import grpc
 import pytest
 
+from gig.client.errors import parse_error_status
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import courier_service_pb2_grpc as rpc
 from gig.v1 import job_pb2 as job_pb
@@ -259,6 +260,7 @@ async def test_a_bad_message_is_refused_and_the_stream_goes_on(connect, name, is
     await bo.hello()
     away = await bo.refused(locations=courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0]))
     assert away.code == grpc.StatusCode.FAILED_PRECONDITION.value[0]
+    assert parse_error_status(away).reason == "COURIER_OFFLINE"
     bad = await bo.refused(answer=courier_pb.OfferAnswer(offer_id="", answer=7))
     assert "answer.offer_id" in bad.message
     assert "answer.answer" in bad.message

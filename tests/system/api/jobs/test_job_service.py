@@ -155,9 +155,8 @@ async def test_a_watch_ends_at_its_deadline(jobs, name, island) -> None:
 @pytest.mark.parametrize(
     ("change", "field"),
     [
-        (lambda r: r.ClearField("client_id"), "client_id"),
         (lambda r: r.ClearField("request_id"), "request_id"),
-        (lambda r: r.ClearField("spec"), "what"),
+        (lambda r: r.ClearField("spec"), ""),
         (lambda r: setattr(r.spec, "kind", 0), "spec.kind"),
         (lambda r: setattr(r.spec, "kind", 77), "spec.kind"),
         (lambda r: r.spec.ClearField("pickup"), "spec.pickup"),
@@ -177,9 +176,7 @@ async def test_a_bad_field_is_named(jobs, name, island, change, field) -> None:
         await jobs.PlaceJob(request)
     assert refused.value.code() is grpc.StatusCode.INVALID_ARGUMENT
     violations = details(refused.value)["BadRequest"].field_violations
-    assert field in {violation.field for violation in violations} or (
-        field == "what" and "oneof" in refused.value.details()
-    )
+    assert field in {violation.field for violation in violations}
 
 
 async def test_unknown_jobs_and_tokens_are_refused(jobs, name) -> None:
