@@ -54,6 +54,11 @@ class Rule:
         """Return the fields that can name the person whom the request is about."""
         return frozenset(self.own.values())
 
+    @cached_property
+    def default_fields(self) -> Mapping[Role, str]:
+        """Return the entries of ``own`` whose field defaults to the caller if it is required."""
+        return {role: name for role, name in self.own.items() if role in (Role.CLIENT, Role.COURIER)}
+
     def audits(self, role: Role) -> bool:
         """Return whether the log must record calls of this role, because they can read data about others."""
         if role not in PRIVILEGED or role not in self.roles or self.about is About.NOBODY:

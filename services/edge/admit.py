@@ -18,6 +18,7 @@ from dispatcher.core.errors import InvalidField, NotAllowed, Unauthenticated
 from dispatcher.core.messages import find_messages_with_paths
 from dispatcher.core.roles import Role
 from dispatcher.core.validation import find_message_violations, is_column_value_path
+from dispatcher.core.validation.rules import find_required_fields
 from dispatcher.languages import ENGLISH, choose_language_code
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1.types_pb2 import Place
@@ -151,7 +152,7 @@ class AdmissionControl:
         limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
 
         request: Any = read(method.request_class, data)
-        _fill_in_caller_id(request, caller)
+        _fill_in_caller_id(method, caller, origin.role, request)
         _check_valid(request)
         acting_caller = choose_role(method, caller, origin.role, request)
 
@@ -186,7 +187,7 @@ class AdmissionControl:
         if message is None or not message.HasField("hello"):
             raise InvalidField("hello", "must be the first message")
 
-        _fill_in_caller_id(message.hello, caller)
+        _fill_in_caller_id(method, caller, origin.role, message.hello)
         _check_valid(message)
         acting_caller = choose_role(method, caller, origin.role, message.hello)
         return Call(method.path, acting_caller, message.hello, market=origin.market, traceparent=origin.traceparent)
@@ -245,8 +246,17 @@ def _not_your_role(method: Method) -> NotAllowed:
     return NotAllowed("NOT_YOUR_ROLE", f"{method.path} requires one of these roles: {roles}", method=method.path)
 
 
-def _fill_in_caller_id(request: Any, caller: Caller) -> None:
-    """Write the caller's id into id fields that hold ME, or the token's subject (sub) if that is not a valid id."""
+def _fill_in_caller_id(method: Method, caller: Caller, requested_role: str, request: Any) -> None:
+    """Write the caller's id into id fields that hold ME, or the token's subject (sub) if that is not a valid id.
+
+    Clients and couriers may also omit their required id, unless they could be acting for someone else as an operator.
+    """
+    for role, name in method.access.default_fields.items():
+        if not getattr(request, name) and name in find_required_fields(request.DESCRIPTOR):
+            roles = method.access.roles.intersection([requested_role] if requested_role else caller.roles)
+            if role in roles and Role.OPERATOR not in roles:
+                setattr(request, name, caller.person_id)
+
     for name in _find_id_fields(request.DESCRIPTOR):
         value = getattr(request, name)
         if not value:

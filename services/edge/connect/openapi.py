@@ -13,12 +13,11 @@ from aiohttp import hdrs, web
 from buf.validate import validate_pb2
 from google.protobuf.descriptor import Descriptor, EnumDescriptor, FieldDescriptor, MethodDescriptor, OneofDescriptor
 from google.protobuf.duration_pb2 import Duration
-from google.protobuf.message_factory import GetMessageClass
 from google.protobuf.timestamp_pb2 import Timestamp
 
 from dispatcher.core.messages import load_comments
 from dispatcher.core.roles import Role
-from dispatcher.core.validation.rules import describe_message_rules, find_rule_violations, list_enum_choices
+from dispatcher.core.validation.rules import describe_message_rules, find_required_fields, list_enum_choices
 from dispatcher.core.validation.structure import get_field_rules, get_item_rules
 from services.calls.contract import METHODS, get_method_path
 from services.calls.methods import METHOD_TABLE
@@ -66,14 +65,6 @@ def _describe_range(field: FieldDescriptor) -> str:
     return f"The value must be {' and '.join(bounds)}." if bounds else ""
 
 
-@cache
-def _find_required_fields(message: Descriptor) -> frozenset[str]:
-    """Return the fields without which a message is invalid."""
-    empty_message = GetMessageClass(message)()
-    invalid_paths = frozenset(path for path, _ in find_rule_violations(empty_message))
-    return invalid_paths & {*message.fields_by_name}
-
-
 def is_required(group: OneofDescriptor) -> bool:
     """Return whether a message must contain one field of a oneof."""
     extension: Any = validate_pb2.oneof
@@ -114,6 +105,7 @@ WRITTEN_AS_STRINGS: dict[str, Schema] = {
     Timestamp.DESCRIPTOR.full_name: {"type": "string", "format": "date-time"},
     Duration.DESCRIPTOR.full_name: {"type": "string", "pattern": r"^-?[0-9]+(\.[0-9]{1,9})?s$", "examples": ["90s"]},
 }
+_DEFAULT_FIELDS = {row.descriptor.input_type: row.access.default_fields.values() for row in METHOD_TABLE.values()}
 
 
 class _Schemas:
@@ -139,7 +131,8 @@ class _Schemas:
             },
         }
 
-        required = [field.json_name for field in message.fields if field.name in _find_required_fields(message)]
+        required_names = find_required_fields(message).difference(_DEFAULT_FIELDS.get(message, ()))
+        required = [field.json_name for field in message.fields if field.name in required_names]
         if required:
             schema["required"] = required
 
@@ -301,6 +294,8 @@ def _describe_method(method: MethodDescriptor) -> Iterator[str]:
     yield load_comments().get(method.full_name, "")
     roles = METHOD_TABLE[get_method_path(method)].access.roles
     yield f"Callers: {', '.join(role for role in Role if role in roles)}."
+    if find_required_fields(method.input_type).intersection(_DEFAULT_FIELDS[method.input_type]):
+        yield "For clients and couriers, the person's ID defaults to the caller. Other roles must send it."
     if method.server_streaming:
         yield ENVELOPE
 

@@ -39,6 +39,7 @@ def test_the_rules_of_the_contract_are_in_the_schemas(described: dict[str, Any])
     assert (latitude["minimum"], latitude["maximum"]) == (-90, 90)
     assert schemas["ListJobsRequest"]["properties"]["states"]["maxItems"] == 11
     assert schemas["JobSpec"]["required"] == ["kind", "pickup", "dropoff"]
+    assert schemas["PlaceJobRequest"]["required"] == ["requestId"], "clientId defaults to the caller"
     assert "JOB_KIND_RIDE" in schemas["JobKind"]["enum"]
     assert schemas["Quote"]["properties"]["quoteId"]["description"].startswith("The ID to pass to PlaceJob.")
     assert "at most" in schemas["PrivacyPolicy"]["properties"]["coarsenAfter"]["description"]
