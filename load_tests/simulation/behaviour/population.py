@@ -100,8 +100,19 @@ class Population:
         # An offer of a reservation can have no time to answer.
         return None if 0 < duration_us(offer.time_to_answer) <= delay_us else delay_us
 
-    def will_accept(self, offer: offer_pb.Offer, courier: int, row: int, waited_s: float) -> bool:
-        """Return whether the courier accepts an offer. ``waited_s``: market seconds since they became free."""
+    def will_accept(
+        self,
+        offer: offer_pb.Offer,
+        courier: int,
+        row: int,
+        waited_s: float,
+        time_s: float = 0.0,
+        completed_jobs: int = 0,
+    ) -> bool:
+        """Return whether the courier accepts an offer.
+
+        ``waited_s`` is in market seconds since they became free. Only plugins read ``time_s`` and ``completed_jobs``.
+        """
         choice = Accept(
             courier=courier,
             request=row,
@@ -110,6 +121,8 @@ class Population:
             trip_s=sum(duration_us(job.trip_duration) for job in offer.jobs) / SECOND,
             waited_s=waited_s / self.pace,
             model=self.behaviour.couriers.acceptance,
+            time_s=time_s,
+            completed_jobs=completed_jobs,
         )
 
         probability = self.probability(choice)

@@ -28,6 +28,8 @@ class Accept:
         trip_s: Trip duration in seconds.
         waited_s: Seconds since the courier became free.
         model: The built-in model's parameters.
+        time_s: The time of the decision, in Unix seconds.
+        completed_jobs: The number of jobs that the courier has completed in this replay.
         kind: Always "accept".
     """
 
@@ -38,6 +40,8 @@ class Accept:
     trip_s: float
     waited_s: float
     model: Acceptance
+    time_s: float = 0.0
+    completed_jobs: int = 0
     kind: Literal["accept"] = field(default="accept", init=False)
 
 
@@ -57,6 +61,9 @@ class Work:
         expected_hourly: Expected earnings per hour online, taking pay floors into account.
         usual_hourly: Earnings per hour online at this time on the recorded day.
         model: The built-in model's parameters, or None if the behaviour file omits them.
+        time_s: The time of the decision, in Unix seconds.
+        completed_jobs: The number of jobs that the courier has completed in this replay.
+        fleet_utilisation: The share of online couriers who have a job or an offer right now; 1 if nobody is online.
         kind: Always "work".
     """
 
@@ -68,6 +75,9 @@ class Work:
     expected_hourly: float
     usual_hourly: float
     model: Supply | None
+    time_s: float = 0.0
+    completed_jobs: int = 0
+    fleet_utilisation: float = 0.0
     kind: Literal["work"] = field(default="work", init=False)
 
 

@@ -66,6 +66,7 @@ class SimulatedCourier:
     idle_period: int = 0
     # Until then, the courier follows advice and makes no move of their own.
     advised_until_us: int = 0
+    completed_jobs: int = 0
 
     def stand(self, latitude: float, longitude: float) -> None:
         """Stop at a position."""

@@ -76,6 +76,8 @@ class PayProblem:
     Attributes:
         job_id: The ID of the job.
         courier: The courier who receives the offer.
+        nth_job: 1 if this would be the courier's first job of the replay, and so on. Jobs in progress and earlier
+            jobs in the same offer count too, so a bonus for the nth job is paid only once.
         vehicle: The courier's vehicle type, such as "car" or "van".
         fare: The client's fare, in minor units.
         pay: The pay without this plugin, including surge, in minor units.
@@ -87,6 +89,7 @@ class PayProblem:
 
     job_id: str
     courier: CourierProfile
+    nth_job: int
     vehicle: str
     fare: int
     pay: int
@@ -161,20 +164,22 @@ class Profiles:
             if offer.assigned or offer.reservation_offer_id:
                 continue
 
-            for job in offer.jobs:
-                problem = self._build_pay_problem(offer, job)
+            for index, job in enumerate(offer.jobs):
+                problem = self._build_pay_problem(offer, index)
                 pay = plugin.call(problem, lambda amount: validate_amount("pay", amount), f"job {job.job_id}")
                 change = pay - problem.pay
                 append_line(job.pay, types_pb.PriceLine(kind=PLUGIN, minor_units=change, rule=plugin.name))
                 offer.pay.minor_units += change
 
-    def _build_pay_problem(self, offer: offer_pb.Offer, job: offer_pb.OfferedJob) -> PayProblem:
+    def _build_pay_problem(self, offer: offer_pb.Offer, index: int) -> PayProblem:
+        job = offer.jobs[index]
         now_us = timestamp_us(offer.make_time)
-        vehicle_type = queries.couriers(self._market)[offer.courier_id].profile.vehicle_type
+        record = queries.couriers(self._market)[offer.courier_id]
         return PayProblem(
             job_id=job.job_id,
             courier=self._build_profile(offer.courier_id, now_us),
-            vehicle=value_name(types_pb.VehicleType, vehicle_type),
+            nth_job=self._couriers[offer.courier_id].completed_jobs + len(record.job_ids) + index + 1,
+            vehicle=value_name(types_pb.VehicleType, record.profile.vehicle_type),
             fare=queries.jobs(self._market)[job.job_id].fare.total.minor_units,
             pay=job.pay.total.minor_units,
             tip=self._draw_tip(job.job_id),

@@ -294,7 +294,14 @@ class TraceReplay(Simulation):
         if offer.offer_id not in queries.offers(self.market):
             return
 
-        accepted = self._population.will_accept(offer, courier.number, row, (now - courier.free_us) / SECOND)
+        accepted = self._population.will_accept(
+            offer,
+            courier.number,
+            row,
+            waited_s=(now - courier.free_us) / SECOND,
+            time_s=now / SECOND,
+            completed_jobs=courier.completed_jobs,
+        )
         answer = courier_pb.OfferAnswer(
             offer_id=offer.offer_id, answer=courier_pb.ANSWER_ACCEPT if accepted else courier_pb.ANSWER_DECLINE
         )
@@ -456,6 +463,7 @@ class TraceReplay(Simulation):
         courier.serving = False
         courier.came_from = None
         courier.heading = None
+        courier.completed_jobs += 1
 
         if self._hours:
             self._hours.add_job(self._row_by_job[stop.job_id], queries.job(self.market, stop.job_id))

@@ -18,6 +18,7 @@ import numpy as np
 
 from dispatcher.core.money import get_minor_units_per_unit
 from dispatcher.core.times import HOUR_US, MINUTE_US, SECOND, timestamp_us
+from dispatcher.market import Market, queries
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.pricing import floors
 from dispatcher.pricing.tariffs import to_rates
@@ -139,6 +140,7 @@ class Outlook:
 class ShiftHost(Protocol):
     """The part of a replay that shifts need."""
 
+    market: Market
     scenario: Scenario
     probability: Callable[[Choice], float]
 
@@ -239,6 +241,10 @@ class WorkingHours:
             expected_hourly=expected / self._unit,
             usual_hourly=baseline / self._unit,
             model=self._model,
+            time_s=now / SECOND,
+            completed_jobs=courier.completed_jobs,
+            # The built-in model ignores utilisation, so skip the scan of the fleet.
+            fleet_utilisation=self._compute_utilisation() if replay.scenario.plugins.behaviour else 0.0,
         )
 
         next_us = min(now + DECIDE_EVERY_US, end_us)
@@ -256,6 +262,10 @@ class WorkingHours:
 
         if next_us < end_us:
             replay.schedule(next_us, Priority.ONLINE, partial(self._decide, shift))
+
+    def _compute_utilisation(self) -> float:
+        market = self._replay.market
+        return 1 - queries.free_couriers(market).size / max(queries.online_couriers(market).size, 1)
 
     def _compute_earnings_ratio(self, shift: _Shift, predicted: float) -> float:
         """Return the ratio of the shift's actual to its predicted earnings, pulled towards 1 by ``trust_hours``."""

@@ -15,7 +15,7 @@ from dispatcher.market.rounds.decide import solve_with_plugin
 from gig import research
 from gig.research import practices
 from load_tests.experiments.preparing import parse_variants
-from services.analysis.audit.event_log import observe_log_file
+from services.audit.event_log import observe_log_file
 from services.runtime.settings import Settings
 from services.worker.markets import load_market_config
 from tests.matching.problems import random_problem
@@ -26,7 +26,16 @@ def build_offer(number: int = 0, acceptance_rate: float = 0.7, fare: int = 1500)
         number=number, group="A", score=4.5, offers=0, accepted=0, acceptance_rate=acceptance_rate, since_decline_s=1e9
     )
     return practices.PayProblem(
-        job_id="job", courier=courier, vehicle="car", fare=fare, pay=1000, tip=0, metres=1, seconds=1, time_s=0
+        job_id="job",
+        courier=courier,
+        nth_job=1,
+        vehicle="car",
+        fare=fare,
+        pay=1000,
+        tip=0,
+        metres=1,
+        seconds=1,
+        time_s=0,
     )
 
 
@@ -70,6 +79,19 @@ def test_a_practice_that_can_have_no_effect_is_rejected(practice: str, changes: 
     variant = research.Variant("unfair", research.load_policy("plain", changes), pay=practice)
     with pytest.raises(research.PluginError, match=advice):
         research.replay(research.generate_trace(3, 2, hours=(17, 18)), variant, behaviour="fixed")
+
+
+def test_each_of_a_couriers_jobs_has_its_own_ordinal_even_in_shared_rides() -> None:
+    policy = research.load_policy(
+        "shared", {"matching.batch_window": "60s", "surge": None, "pays.0.waiting_per_minute": 0}
+    )
+    variant = research.Variant("counted", policy, pay=lambda offer: 1000 * offer.nth_job)
+    results = research.replay(research.generate_trace(20, 2, hours=(17, 18)), variant, behaviour="uncertain")
+
+    jobs = results.jobs.filter(state="completed").sort("pay_minor")
+    assert not jobs.filter((pl.col("assign_time") < pl.col("end_time").shift()).over("courier_id")).is_empty()
+    for own_jobs in jobs.partition_by("courier_id"):
+        assert own_jobs["pay_minor"].to_list() == [1000 * (index + 1) for index in range(len(own_jobs))]
 
 
 def test_a_practice_is_loaded_by_name_with_its_strength() -> None:

@@ -204,3 +204,27 @@ def test_a_behaviour_plug_in_silences_the_warning_only_for_its_own_variant(own: 
     else:
         assert f"clients order at any price{where}, so" in found[0]
         assert f"do not depend on prices and pay{where}:" in text
+
+
+def test_a_plugin_sees_the_time_completed_jobs_and_utilisation() -> None:
+    seen: list[Choice] = []
+
+    def observe(choice: Choice) -> float:
+        seen.append(choice)
+        return built_in_behaviour(choice)
+
+    jobs = replayed({}, "fixed", observe).jobs().to_pylist()
+    trips = [
+        (job["courier_id"], job["assign_time"].timestamp(), job["end_time"].timestamp())
+        for job in jobs
+        if job["state"] == "completed"
+    ]
+
+    decisions = [choice for choice in seen if choice.kind == "work" or choice.kind == "accept"]
+    assert {choice.kind for choice in decisions if choice.completed_jobs} == {"work", "accept"}
+    for choice in decisions:
+        ends_s = [end_s for courier_id, _, end_s in trips if courier_id == f"courier-{choice.courier}"]
+        assert choice.completed_jobs == sum(end_s <= choice.time_s for end_s in ends_s)
+        if choice.kind == "work" and choice.is_working:
+            busy_count = sum(start_s < choice.time_s < end_s for _, start_s, end_s in trips)
+            assert choice.fleet_utilisation == pytest.approx(busy_count / 14)

@@ -266,6 +266,24 @@ def test_repositioning_brings_an_idle_car_closer_to_the_next_rider(tmp_path: Pat
     assert second_s < first_s / 3
 
 
+@pytest.mark.parametrize(
+    ("example", "options", "sign"),
+    [
+        ("quests.py", {"target_jobs": 2}, 1),
+        ("quests.py", {"target_jobs": 2, "bonus": 0}, 0),
+        ("lockouts.py", {}, -1),
+        ("lockouts.py", {"min_utilisation": 0}, 0),
+    ],
+)
+def test_quests_add_hours_lockouts_cut_them_and_placebos_do_nothing(
+    example: str, options: dict[str, int], sign: int, capsys: pytest.CaptureFixture[str]
+) -> None:
+    runpy.run_path(str(EXAMPLES / example))["main"](requests=15, couriers=6, seeds=2, **options)
+    effects = np.array(re.findall(r"change (\S+) \((\S+) to (\S+)\)", capsys.readouterr().out), float)
+    assert np.sign(effects[0, 0]) == sign
+    assert effects.any() == bool(sign)
+
+
 def test_the_agent_learns_to_spread_earnings_on_other_seeds(capsys: pytest.CaptureFixture[str]) -> None:
     runpy.run_path(str(EXAMPLES / "agent.py"), run_name="__main__")
     found = re.findall(r"^(?:built-in|learned): reward (\S+), Gini (\S+),", capsys.readouterr().out, re.MULTILINE)
