@@ -99,14 +99,18 @@ class Repricing:
             start_time=timestamp(self._start_us),
             end_time=timestamp(self._market.time_us),
             currency_code=self._current.currency_code,
-            fares={"before": -before.by_account[journal.CLIENT], "after": -after.by_account[journal.CLIENT]},
-            margin={"before": before.by_account[journal.PLATFORM], "after": after.by_account[journal.PLATFORM]},
             completed_jobs=proposal.completed_jobs,
             repriced_jobs=len(proposal.amounts),
-            kept=[{"reason": reason, "count": count} for reason, count in sorted(proposal.kept.items())],
             unevaluated_parameters=self._unevaluated,
             policy_changes=proposal.policy_changes,
         )
+        preview.fares.before = -before.by_account[journal.CLIENT]
+        preview.fares.after = -after.by_account[journal.CLIENT]
+        preview.margin.before = before.by_account[journal.PLATFORM]
+        preview.margin.after = after.by_account[journal.PLATFORM]
+
+        for reason, count in sorted(proposal.kept.items()):
+            preview.kept.add(reason=reason, count=count)
         for courier_id in {*before.pay, *after.pay, *proposal.worked_s}:
             row = preview.couriers.add(courier_id=courier_id)
             row.pay.before = before.pay[courier_id]
