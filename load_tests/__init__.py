@@ -3,7 +3,7 @@
 # Summaries for `gig --help`, kept here so that it can list the commands without importing them.
 # An asterisk marks commands that require the `research` extra.
 COMMAND_HELP = {
-    "audit": "Test whether couriers are treated differently. *",
+    "audit": "Describe pay, and test for unequal treatment. *",
     "behaviour": "Show the courier and client behaviour models. *",
     "bench": "Run benchmarks on this machine. *",
     "calibrate": "Fit tariffs and the fleet to a trace and report the error. *",

@@ -31,7 +31,7 @@ try:
     from load_tests.api.results import Results
     from load_tests.traces.errors import ExperimentError, TraceError
     from load_tests.traces.reading import Trace
-    from services.analysis.audit.results import Audit, Finding
+    from services.audit.results import Audit, Finding
 except ModuleNotFoundError as error:
     from services.runtime.extras import install_advice
 

@@ -16,7 +16,7 @@ from load_tests.experiments.design import Experiment
 from load_tests.experiments.report.experiment_report import build_report_page
 from load_tests.experiments.report.headlines import format_headlines, render_headlines_html
 from load_tests.simulation.replay.window import WindowData
-from services.analysis.audit.results import Audit
+from services.audit.results import Audit
 
 
 class Folder:

@@ -1,1 +1,1 @@
-"""The `gig audit` command and its input formats. The tests themselves are in ``services.analysis.audit``."""
+"""The `gig audit` command and its input formats. The tests themselves are in ``services.audit``."""

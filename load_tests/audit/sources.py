@@ -1,9 +1,10 @@
-"""Read the audit's observations from a log file, a table of offers, or a trace of completed trips."""
+"""Open the audit's input with the readers of traces: a table, a worker's archive, a trace or a log file."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from datetime import UTC, datetime
+import tomllib
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, replace
 from pathlib import Path
 
 import polars as pl
@@ -11,159 +12,154 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from geo.travel.roads.table import RoadTable
-from load_tests.traces.csv_tables import is_csv, read_csv_batches, read_csv_names
-from load_tests.traces.errors import TraceError
+from load_tests.traces.columns import parse_amounts, read_parquet_names
+from load_tests.traces.csv_layout import Origin, layout_path, list_parts, rename_columns
+from load_tests.traces.csv_tables import is_csv, normalise_name, read_csv_batches, read_csv_names
+from load_tests.traces.errors import TraceError, wrap_settings_errors
+from load_tests.traces.formats import FORMATS
 from load_tests.traces.formats.event_log import EventLogFormat
-from load_tests.traces.reading import Trace, read_trace
-from services.analysis.audit.event_log import observe_log_file
-from services.analysis.audit.observations import BUNDLED, CANDIDATES, OFFERS, OUTCOMES, TIME, Observations
+from load_tests.traces.formats.uber_records import read_archive
+from load_tests.traces.formats.worker_archive import WorkerArchiveFormat
+from load_tests.traces.reading import Trace, find_format, read_trace
+from load_tests.traces.schema import Tally
+from load_tests.traces.source import ReadOptions
+from services.audit.event_log import observe_log_file
+from services.audit.observations import TIME, Observations, observe_trips
+from services.audit.tables import AMOUNTS, Units, has_pay, observe_tables
 from services.runtime.progress import ignore_progress, progress_bar
-
-REQUIRED_OFFER_COLUMNS = (
-    "offer_id",
-    "courier_id",
-    "make_time",
-    "pay_minor_units",
-    "trip_distance_metres",
-    "trip_duration_s",
-)
-REQUIRED_CANDIDATE_COLUMNS = ("offer_id", "courier_id", "pickup_s")
-SIGNED_COLUMNS = ("pickup_latitude", "pickup_longitude", "income_gap", "shift_time_s", "extra_trip_s")
-MAX_VALUE = 1e9
 
 Table = Path | pl.DataFrame
 
 
-def read_observations(source: Table | Trace, candidates: Table | None, roads: RoadTable | None) -> Observations:
-    """Read any input of the audit, detecting its kind.
+class TableLayout(Units):
+    """A layout file, in the same form as that of a trace. It maps the audit's column names to the user's."""
+
+    columns: Mapping[str, Origin] = {}
+    candidate_columns: Mapping[str, Origin] = {}
+
+
+def normalise_attributes(by: Sequence[str]) -> list[str]:
+    """Return the names that the user's columns have in the observations."""
+    return ["tip_minor_units" if name == "tip" else name for name in map(normalise_name, by)]
+
+
+def read_observations(
+    source: Table | Trace,
+    candidates: Table | None,
+    roads: RoadTable | None,
+    layout: Path | None = None,
+    by: Sequence[str] = (),
+) -> Observations:
+    """Read any input of the audit, detecting its kind. Tables keep the extra columns ``by``.
 
     Raises:
-        TraceError: A table or trace is invalid.
+        TraceError, AuditError: A table, layout or trace is invalid.
         LogFileError, DamagedLog: A log is damaged.
     """
-    if isinstance(source, pl.DataFrame) or (isinstance(source, Path) and _is_offer_table(source)):
-        return _read_tables(source, candidates)
+    if isinstance(source, pl.DataFrame) or (isinstance(source, Path) and (layout or _is_table(source))):
+        return _read_tables(source, candidates, layout, by)
     if candidates is not None:
-        raise TraceError("candidates: applies only to a table of offers, which has the columns offer_id and make_time")
+        raise TraceError("candidates: applies only to a table of offers")
     if isinstance(source, Trace):
-        return _observe_trips(source)
+        return _observe_trace(source)
     if (source / "cells").is_dir():
         raise TraceError(f"{source}: contains replay results. To audit them, run gig replay again with --audit")
 
     with progress_bar(f"Reading {source.name}") as report:
-        if EventLogFormat().recognises(source):
-            return observe_log_file(source, roads, report=report)
-        return _observe_trips(read_trace(source, report=report))
+        match find_format(source):
+            case EventLogFormat():
+                return observe_log_file(source, roads, report=report)
+            case WorkerArchiveFormat():
+                return _observe_archive(source)
+            case _:
+                return _observe_trace(read_trace(source, report=report))
 
 
-def _observe_trips(trace: Trace) -> Observations:
-    trips = pl.DataFrame(trace.requests).select(
-        offer_id="request_id",
-        courier_id="recorded_courier_id",
+def _observe_trace(trace: Trace) -> Observations:
+    completed = pl.DataFrame(trace.requests).remove(pl.col("recorded_state") != "completed")
+    trips = completed.select(
         make_time="request_time",
         pay_minor_units="recorded_pay_minor",
         fare_minor_units="recorded_fare_minor",
-        pickup_latitude="pickup_latitude",
-        pickup_longitude="pickup_longitude",
-        tariff="kind",
-        excluded=pl.when(pl.col("recorded_state") != "completed").then(pl.lit("not completed")),
+        tip_minor_units="recorded_tip_minor",
+        trip_distance_metres="recorded_distance_m",
+        trip_duration_s=(pl.col("recorded_dropoff_time") - pl.col("recorded_pickup_time")).dt.total_seconds(),
     )
-    return Observations(pl.concat([OFFERS.to_frame(), trips], how="diagonal_relaxed"))
+    return observe_trips(trips, trace.metadata.currency, trace.metadata.time_zone, trace.tally.lines())
+
+
+def _observe_archive(path: Path) -> Observations:
+    """Read an archive directly, because a trace would drop its tips and the trips without positions."""
+    tally = Tally()
+    archive = read_archive(path, ReadOptions(), tally)
+    rows = pl.DataFrame([asdict(trip) for worker in archive.workers for trip in worker.trips], infer_schema_length=None)
+    trips = rows.filter(state="completed").select(
+        make_time=pl.col("request_us").cast(TIME),
+        pay_minor_units="pay",
+        fare_minor_units="fare",
+        tip_minor_units="tip",
+        trip_distance_metres="metres",
+        trip_duration_s=(pl.col("dropoff_us").cast(pl.Int64) - pl.col("pickup_us")) / 1e6,
+    )
+    tally.drop("not completed", len(rows) - len(trips))
+    return observe_trips(trips, archive.currency, archive.time_zone, tally.lines())
 
 
 # --- Tables
 
 
-def _is_offer_table(path: Path) -> bool:
-    if not path.is_file():
+def _is_table(path: Path) -> bool:
+    """Return whether a path is a CSV or Parquet file that is not a trace."""
+    names = set(read_csv_names(path)) if is_csv(path) else read_parquet_names(path)
+    if not names:
         return False
+
+    if (sidecar := layout_path(path)).exists():
+        with wrap_settings_errors(sidecar):
+            return "request_time" not in names and "request_time" not in sidecar.read_text("utf-8-sig")
+    if has_pay(names) and "request_time" not in names:
+        return True
+    return not any(trace_format.recognises(path) for trace_format in FORMATS)
+
+
+def _read_tables(source: Table, candidates: Table | None, layout_file: Path | None, by: Sequence[str]) -> Observations:
+    if layout_file is None and isinstance(source, Path) and layout_path(source).exists():
+        layout_file = layout_path(source)
+    with wrap_settings_errors(layout_file):
+        layout = TableLayout.model_validate(tomllib.loads(layout_file.read_text("utf-8-sig")) if layout_file else {})
+
+    tally = Tally()
+    offer_table = _read_table(source, layout.columns, tally)
+    candidate_table = None if candidates is None else _read_table(candidates, layout.candidate_columns, tally)
+    observations = observe_tables(offer_table, candidate_table, layout, by)
+    return replace(observations, notes=[*tally.lines(), *observations.notes])
+
+
+def _read_table(source: Table, origins: Mapping[str, Origin], tally: Tally) -> pl.DataFrame:
+    """Return a table with the audit's column names, and with amounts such as "12,50 €" as plain numbers."""
+    path = source if isinstance(source, Path) else Path("table")
+    mapped = {normalise_name(part) for origin in origins.values() for part in list_parts(origin)}
     try:
-        names = read_csv_names(path) if is_csv(path) else pq.read_schema(path).names
-    except (OSError, pa.ArrowException):  # not a table, but it may be a log or an archive
-        return False
-    return not {"offer_id", "make_time"}.isdisjoint(names)
+        table = (source if isinstance(source, pl.DataFrame) else _read_file(path, tally)).rename(normalise_name)
+        if origins:
+            texts = pa.table({column.name: _to_text(column) for column in table if not column.dtype.is_nested()})
+            table = pl.DataFrame(rename_columns(path, texts, origins)).drop(mapped - origins.keys())
+    except (OSError, pa.ArrowException, pl.exceptions.PolarsError) as error:
+        raise TraceError(f"{path}: is not a readable CSV or Parquet table ({error})") from None
+
+    for name in AMOUNTS:
+        if table.schema.get(name) == pl.String:
+            amounts = pl.Series(name, parse_amounts(_to_text(table[name])), nan_to_null=True)
+            table = table.with_columns(pl.coalesce(amounts.cast(pl.String), name))
+    return table
 
 
-def _read_tables(offer_source: Table, candidate_source: Table | None) -> Observations:
-    offers = _parse_table(offer_source, "offers", OFFERS, REQUIRED_OFFER_COLUMNS)
-    offers = offers.with_columns(pl.col("outcome").str.to_lowercase())
-    _check(offers, "offers", "outcome", ~pl.col("outcome").is_in(OUTCOMES), f"must be one of {', '.join(OUTCOMES)}")
-    _check(offers, "offers", "answer_time", pl.col("answer_time") < pl.col("make_time"), "is before make_time")
-    is_shared = pl.col("courier_id").n_unique().over("offer_id") > 1
-    _check(offers, "offers", "offer_id", is_shared, "occurs for several couriers: give each offer its own ID")
-
-    bundled = pl.when(pl.col("offer_id").is_duplicated()).then(pl.lit(BUNDLED))
-    offers = offers.with_columns(excluded=pl.coalesce("excluded", bundled)).unique("offer_id", keep="first")
-    has_all_offers = bool(offers["outcome"].is_in(["declined", "timed_out"]).any())
-    if candidate_source is None:
-        return Observations(offers, has_all_offers=has_all_offers)
-
-    candidates = _parse_table(candidate_source, "candidates", CANDIDATES, REQUIRED_CANDIDATE_COLUMNS)
-    pair = pl.struct("offer_id", "courier_id")
-    _check(candidates, "candidates", "courier_id", pair.is_duplicated(), "occurs twice for the same offer")
-
-    recipients = offers.select("offer_id", recipient_id="courier_id")
-    joined = candidates.join(recipients, on="offer_id", how="left", maintain_order="left")
-    is_absent = (pl.col("courier_id") != pl.col("recipient_id")).all(ignore_nulls=False).over("offer_id")
-    _check(joined, "candidates", "offer_id", is_absent, "has no row for the courier who received the offer")
-    return Observations(offers, candidates, has_all_offers)
+def _to_text(column: pl.Series) -> pa.ChunkedArray:
+    return pa.chunked_array([column.cast(pl.String).to_arrow().cast(pa.string())])
 
 
-def _parse_table(source: Table, label: str, schema: pl.Schema, required: Collection[str]) -> pl.DataFrame:
-    """Return a table with exactly the columns of the schema. Raises TraceError for the first invalid cell."""
-    table = source if isinstance(source, pl.DataFrame) else _read_file(source)
-    if absent := [name for name in required if name not in table.columns]:
-        raise TraceError(f"{label}: missing columns: {', '.join(absent)}. See docs/guides/audit.md")
-
-    for name, kind in schema.items():
-        if name not in table.columns:
-            table = table.with_columns(pl.lit(None, kind).alias(name))
-            continue
-
-        try:
-            text = table[name].cast(pl.String).str.strip_chars().replace(["", "NaN"], None)
-        except pl.exceptions.PolarsError:
-            raise TraceError(f"{label}: column {name} has the unsupported type {table[name].dtype}") from None
-        if name in required:
-            _check(table, label, name, text.is_null(), "is empty")
-
-        parsed = text
-        if kind == TIME:
-            parsed = text.map_elements(_parse_time, TIME)
-            _check(table, label, name, text.is_not_null() & parsed.is_null(), "must be like 2026-03-04T18:30:00Z")
-        elif kind == pl.Float64:
-            parsed = text.cast(pl.Float64, strict=False)
-            lowest = -MAX_VALUE if name in SIGNED_COLUMNS else 0
-            is_invalid = text.is_not_null() & ~parsed.is_between(lowest, MAX_VALUE).fill_null(False)
-            _check(table, label, name, is_invalid, f"must be a number from {lowest:g} to {MAX_VALUE:g}")
-            if name.endswith("_minor_units"):
-                _check(table, label, name, parsed % 1 != 0, "must be in minor units, such as 1250 for $12.50")
-        table = table.with_columns(parsed)
-
-    return table.select(schema.names())
-
-
-def _read_file(path: Path) -> pl.DataFrame:
-    try:
-        if not is_csv(path):
-            return pl.DataFrame(pq.read_table(path))
-        header = pl.DataFrame(schema=dict.fromkeys(read_csv_names(path), pl.String))
-        return pl.concat([header, *map(pl.DataFrame, read_csv_batches(path, ignore_progress))], how="diagonal")
-    except (OSError, pa.ArrowException) as error:
-        raise TraceError(f"{path}: is not a readable CSV or Parquet file ({error})") from None
-
-
-def _parse_time(text: str) -> datetime | None:
-    try:
-        time = datetime.fromisoformat(text)
-        return time.astimezone(UTC) if time.tzinfo else time.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
-        return None
-
-
-def _check(table: pl.DataFrame, label: str, column: str, is_invalid: pl.Expr | pl.Series, problem: str) -> None:
-    rows = table.select(is_invalid).to_series().arg_true()
-    if len(rows):
-        value = table[column][rows[0]]
-        cell = column if value is None else f"{column} {str(value)[:60]!r}"
-        raise TraceError(f"{label}: row {rows[0] + 1}: {cell} {problem}")
+def _read_file(path: Path, tally: Tally) -> pl.DataFrame:
+    if not is_csv(path):
+        return pl.DataFrame(pq.read_table(path))
+    header = pl.DataFrame(schema=dict.fromkeys(filter(None, read_csv_names(path)), pl.String))
+    return pl.concat([header, *map(pl.DataFrame, read_csv_batches(path, ignore_progress, tally))], how="diagonal")

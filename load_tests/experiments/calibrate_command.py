@@ -59,7 +59,7 @@ from load_tests.experiments.preparing import (
     read_roads,
 )
 from load_tests.experiments.report import figures
-from load_tests.experiments.report.page import CaptionedChart, Page, Row, Section, format_number, write_page
+from load_tests.experiments.report.measure_rows import format_number
 from load_tests.experiments.runs import to_parquet
 from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.replay.baseline_prices import FARE, PAY
@@ -69,6 +69,7 @@ from load_tests.simulation.replay.window import get_market_zone
 from load_tests.traces.errors import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import Trace, read_trace
+from services.analysis.page import CaptionedChart, Page, Row, Section, write_page
 from services.cli import options
 from services.cli.failures import FAILED, fail
 from services.cli.output import print_table

@@ -43,7 +43,7 @@ from load_tests.experiments.parameters import parse_parameter, with_values
 from load_tests.experiments.preparing import choose_behaviour, copy_trace, print_warning
 from load_tests.experiments.report.experiment_report import build_report_page
 from load_tests.experiments.report.headlines import format_headlines
-from load_tests.experiments.report.page import format_number, write_page
+from load_tests.experiments.report.measure_rows import format_number
 from load_tests.experiments.repricing import METHOD, build_earnings_table, build_repricing_page, reprice_log
 from load_tests.experiments.workers import Workers
 from load_tests.simulation.behaviour.settings import Behaviour
@@ -53,6 +53,7 @@ from load_tests.traces.columns import to_utc_us
 from load_tests.traces.errors import ExperimentError, TraceError, exit_on_trace_error
 from load_tests.traces.reading import read_trace
 from load_tests.traces.source import ReadOptions
+from services.analysis.page import write_page
 from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.cli.output import print_table

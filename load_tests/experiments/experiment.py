@@ -9,18 +9,20 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
+import polars as pl
+
 from dispatcher.measures.records.window import WHOLE_LOG
 from load_tests.experiments.comparison import Findings, build_differences_table, build_results_table
 from load_tests.experiments.design import Experiment, Run, plan_runs
 from load_tests.experiments.reactions import list_reactions
 from load_tests.experiments.report.experiment_report import build_report_page
-from load_tests.experiments.report.page import write_page
 from load_tests.experiments.runs import LOG_FILE, read_outcome, read_run_tables, to_parquet
 from load_tests.experiments.workers import ProcessWorkers, Workers
 from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
-from services.analysis.audit import run_audit
-from services.analysis.audit.event_log import observe_log_file
-from services.analysis.audit.results import Audit
+from services.analysis.page import write_page
+from services.audit import run_audit
+from services.audit.event_log import observe_log_file
+from services.audit.results import Audit
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 TABLES = ("results", "differences", "couriers", "jobs")
@@ -90,8 +92,12 @@ def _audit_runs(runs: Sequence[Run], report: ProgressCallback) -> dict[tuple[str
     audits = {}
     for index, run in enumerate(runs):
         report(index / len(runs), "Auditing")
-        observations = observe_log_file(run.folder / LOG_FILE, run.roads, run.window or WHOLE_LOG)
-        audits[run.label, run.seed] = run_audit(observations)
+        groups = dict(pl.DataFrame(read_run_tables([run], "couriers")).select("courier_id", "group").iter_rows())
+        observations = observe_log_file(run.folder / LOG_FILE, run.roads, run.window or WHOLE_LOG, groups=groups)
+        observations.write_tables(run.folder)
+
+        by = [name for name in ("group", "tip_minor_units") if observations.offers[name].drop_nulls().n_unique() > 1]
+        audits[run.label, run.seed] = run_audit(observations, by)
     return audits
 
 

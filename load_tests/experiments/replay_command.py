@@ -34,9 +34,7 @@ from load_tests.experiments.preparing import (
     prepare_experiment,
 )
 from load_tests.experiments.reactions import describe_reactions, find_varied_fields, list_caveats
-from load_tests.experiments.report.audit_report import label_audits, print_audit
 from load_tests.experiments.report.headlines import format_headlines, format_table
-from load_tests.experiments.report.page import Row, Section
 from load_tests.experiments.workers import Workers
 from load_tests.simulation.instances.instance_replay import INSTANCE_FORMATS, replay_instance, show_result
 from load_tests.simulation.practices import PRACTICES
@@ -45,6 +43,8 @@ from load_tests.simulation.replay.window import get_market_zone
 from load_tests.traces.errors import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import Trace, find_format, read_trace
+from services.analysis.page import Row, Section
+from services.audit.report import label_audits, print_audit
 from services.cli import options
 from services.cli.failures import USAGE, fail
 from services.runtime.process import rare_collections

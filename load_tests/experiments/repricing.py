@@ -15,7 +15,7 @@ from gig.v1.oversight_service_pb2 import PolicyPreview
 from gig.v1.policy_pb2 import Policy
 from load_tests.experiments.reactions import SHORT_RUN_NOTE
 from load_tests.experiments.report.figures import draw_pay_changes
-from load_tests.experiments.report.page import CaptionedChart, Page, Row, Section
+from services.analysis.page import CaptionedChart, Page, Row, Section
 from services.cli.output import show_progress
 from services.cli.policy_preview import COURIER_COLUMNS, MIN_WORKED_S, list_courier_rows, summarise_preview
 from services.runtime.process import rare_collections

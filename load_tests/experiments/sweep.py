@@ -42,7 +42,6 @@ from load_tests.experiments.reactions import (
 )
 from load_tests.experiments.report import figures
 from load_tests.experiments.report.headlines import format_table
-from load_tests.experiments.report.page import CaptionedChart, Page, Row, Section, write_page
 from load_tests.experiments.runs import read_outcome, read_run_tables, to_parquet
 from load_tests.experiments.workers import Workers
 from load_tests.simulation.behaviour.settings import Behaviour, combine, load
@@ -58,6 +57,7 @@ from load_tests.traces.errors import exit_on_trace_error
 from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import Trace, read_trace
+from services.analysis.page import CaptionedChart, Page, Row, Section, write_page
 from services.cli import options
 from services.runtime.progress import ProgressCallback, ignore_progress, progress_bar
 

@@ -101,12 +101,13 @@ def find_unread_columns(table: pa.Table, known: Collection[str], origins: Mappin
     """Return the columns of a batch that have values, but that neither the schema nor a layout names."""
     read = {name for name in known if name not in origins}
     for origin in origins.values():
-        read.update(map(normalise_name, _list_parts(origin)))
+        read.update(map(normalise_name, list_parts(origin)))
 
     return [name for name in table.column_names if name not in read and table[name].null_count < table.num_rows]
 
 
-def _list_parts(origin: Origin) -> list[str]:
+def list_parts(origin: Origin) -> list[str]:
+    """Return the columns of the file that make up one column."""
     return [origin] if isinstance(origin, str) else origin
 
 
@@ -114,7 +115,7 @@ def rename_columns(path: Path, table: pa.Table, origins: Mapping[str, Origin]) -
     """Return a batch of the file with the columns that a layout names. Raises TraceError if the file lacks one."""
     columns = dict(zip(table.column_names, table.columns, strict=True))
     for name, origin in origins.items():
-        parts = _list_parts(origin)
+        parts = list_parts(origin)
         for part in parts:
             if normalise_name(part) not in table.column_names:
                 available = ", ".join(table.column_names)

@@ -41,12 +41,13 @@ def wrap_settings_errors(origin: object) -> Iterator[None]:
 
 
 @contextmanager
-def exit_on_trace_error() -> Iterator[None]:
-    """Print an error in the block without a traceback, and exit. An invalid trace or experiment gives exit code 2."""
+def exit_on_trace_error(*usage_errors: type[Exception]) -> Iterator[None]:
+    """Print an error in the block without a traceback, and exit. Invalid input gives exit code 2."""
+    invalid_input: tuple[type[Exception], ...] = (TraceError, ExperimentError, *usage_errors)
     with exit_on_error():
         try:
             yield
         except ClusterError as error:
             fail(str(error), FAILED)
-        except (TraceError, ExperimentError) as error:
+        except invalid_input as error:
             fail(str(error), USAGE)

@@ -1,4 +1,4 @@
-"""The names and thresholds of the audit's tests, shared by the audit and the dashboards."""
+"""The dashboard tiles for the audit's built-in tests. The tests are in ``services.audit``, which no server imports."""
 
 from __future__ import annotations
 
@@ -7,75 +7,23 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class AuditTest:
-    """A test for one practice. A positive effect always points towards the practice.
-
-    Attributes:
-        unit, meaning: The unit of the effect, and the words that follow it.
-        negligible: The practice is found only if the whole interval is above this effect.
-        target: The effect to detect. "Not found" requires the whole interval to be below it.
-    """
+    """A built-in test, with the unit of its effect and the words that follow that unit."""
 
     name: str
     title: str
     unit: str
     meaning: str
-    negligible: float
-    target: float
 
 
-PERSONALISED_PAY = AuditTest(
-    name="personalised_pay",
-    title="Personalised pay",
-    unit="%",
-    meaning="standard deviation between couriers in pay for similar offers",
-    negligible=1,
-    target=5,
-)
-PAY_BY_ACCEPTANCE = AuditTest(
-    name="pay_by_acceptance",
-    title="Pay by acceptance",
-    unit="%",
-    meaning="less pay per 10 points of acceptance rate",
-    negligible=0.25,
-    target=3,
-)
-RISING_TAKE_RATE = AuditTest(
-    name="rising_take_rate",
-    title="Rising take rate",
-    unit="points",
-    meaning="higher take rate per doubling of the fare",
-    negligible=0.5,
-    target=4,
-)
-PRIORITY_BY_RATING = AuditTest(
-    name="priority_by_rating",
-    title="Priority by rating",
-    unit="s",
-    meaning="head start for the top quartile by rating over the bottom quartile",
-    negligible=10,
-    target=60,
-)
-PRIORITY_BY_ACCEPTANCE = AuditTest(
-    name="priority_by_acceptance",
-    title="Priority by acceptance rate",
-    unit="s",
-    meaning="head start for the top quartile by acceptance rate over the bottom quartile",
-    negligible=10,
-    target=60,
-)
-DECLINE_PENALTY = AuditTest(
-    name="decline_penalty",
-    title="Penalty for declining",
-    unit="%",
-    meaning="fewer offers than expected in the 3 min after a decline",
-    negligible=10,
-    target=75,
-)
 AUDIT_TESTS = (
-    PERSONALISED_PAY,
-    PAY_BY_ACCEPTANCE,
-    RISING_TAKE_RATE,
-    PRIORITY_BY_RATING,
-    PRIORITY_BY_ACCEPTANCE,
-    DECLINE_PENALTY,
+    AuditTest("pay:courier", "Personalised pay", "%", "standard deviation between couriers in pay for similar offers"),
+    AuditTest("pay:acceptance_rate", "Pay by acceptance", "%", "difference in pay for couriers who accept more often"),
+    AuditTest("pay:just_declined", "Pay after a decline", "%", "difference in pay in the 3 min after a decline"),
+    AuditTest("pay:decline_streak", "Pay after two declines", "%", "difference in pay after two declines in a row"),
+    AuditTest("pay:attempt", "Pay for repeat offers", "%", "difference in pay for a job that was offered before"),
+    AuditTest("pay:rating", "Pay by rating", "%", "difference in pay for better-rated couriers"),
+    AuditTest("offers:acceptance_rate", "Offers by acceptance", "s", "head start for couriers who accept more often"),
+    AuditTest("offers:just_declined", "Offers after a decline", "s", "head start in the 3 min after a decline"),
+    AuditTest("offers:decline_streak", "Offers after two declines", "s", "head start after two declines in a row"),
+    AuditTest("offers:rating", "Offers by rating", "s", "head start for better-rated couriers"),
 )

@@ -34,7 +34,17 @@ from grafana_foundation_sdk.models.prometheus import PromQueryFormat
 from dispatcher.core.money import DIGITS
 from gig.v1.transparency_service_pb2 import AUDIT_VERDICT_FOUND, AUDIT_VERDICT_NOT_FOUND, AUDIT_VERDICT_TOO_LITTLE_DATA
 from services.metrics.audit_tests import AuditTest
-from services.metrics.boards.parts import LABEL_WORDS, Limit, Panel, PanelKind, Row, Unit, current, number
+from services.metrics.boards.parts import (
+    LABEL_WORDS,
+    Limit,
+    Panel,
+    PanelKind,
+    Row,
+    Unit,
+    current,
+    number,
+    select_series,
+)
 
 SOURCE = DataSourceRef(type_val="prometheus", uid="${source}")
 GOOD = "green"
@@ -69,7 +79,7 @@ def build_panels(row: Row) -> Iterator[AnyPanel]:
     others = [panel for panel in row.panels if panel.kind is not PanelKind.NUMBER]
 
     if row.audit_tiles:
-        yield from (_build_audit_tile(tile).span(GRID_WIDTH // len(row.audit_tiles)) for tile in row.audit_tiles)
+        yield from (_build_audit_tile(tile).span(GRID_WIDTH // 6) for tile in row.audit_tiles)
         numbers.append(AUDIT_AGE)
 
     for line, height in ((numbers, NUMBER_HEIGHT), (others, CHART_HEIGHT)):
@@ -102,12 +112,13 @@ def _build_audit_tile(tile: AuditTest) -> stat.Panel:
     estimate, low, high = (
         current("gig_audit_effect", f'test="{tile.name}", bound="{bound}"') for bound in ("estimate", "low", "high")
     )
+    bounds = select_series("gig_audit_effect", f'test="{tile.name}"')
     queries = {
         "verdict": verdict,
         "effect": f"{estimate} unless {not_found}",
-        "99% interval from": f"{low} unless {not_found}",
+        "interval from": f"{low} unless {not_found}",
         "to": f"{high} unless {not_found}",
-        "at most": f"clamp_min({high}, 0) and {not_found}",
+        "at most": f"max(abs({bounds})) and {not_found}",
     }
     panel = number(tile.title, f"Effect: {tile.meaning}.", Unit.INDEX, queries, empty="Not audited yet")
 

@@ -88,7 +88,7 @@ def _collect_audits(markets: Iterable[ScrapedMarket]) -> list[Metric]:
         "gig_audit_verdict", "Audit verdict: 1 found, 2 not found, 3 too little data", labels=["market", "test"]
     )
     effects = GaugeMetricFamily(
-        "gig_audit_effect", "Effect and its 99% interval, in the audit test's unit", labels=["market", "test", "bound"]
+        "gig_audit_effect", "Effect and its interval, in the audit test's unit", labels=["market", "test", "bound"]
     )
     ages = GaugeMetricFamily("gig_audit_age_seconds", "System time since the last audit", labels=["market"])
 

@@ -60,7 +60,11 @@ def test_every_library_that_is_imported_is_declared(package: str) -> None:
     required = declared(PROJECT["project"]["dependencies"])
     research = declared(PROJECT["project"]["optional-dependencies"]["research"])
     for name, nodes in sources(package):
-        allowed = required | research if name.startswith(("load_tests/", "services/analysis/")) else required
+        allowed = (
+            required | research
+            if name.startswith(("load_tests/", "services/analysis/", "services/audit/"))
+            else required
+        )
         for module in imported(nodes):
             library = module.partition(".")[0]
             if library in sys.stdlib_module_names or library in (*PACKAGES, *GENERATED, *APART.get(name, ())):

@@ -13,9 +13,10 @@ from load_tests.experiments.reactions import (
     list_caveats,
 )
 from load_tests.experiments.report import figures
-from load_tests.experiments.report.audit_report import build_audit_section, draw_audits, label_audits
-from load_tests.experiments.report.page import CaptionedChart, Page, Section, build_difference_rows, build_value_rows
+from load_tests.experiments.report.measure_rows import build_difference_rows, build_value_rows
 from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
+from services.analysis.page import CaptionedChart, Page, Section
+from services.audit.report import build_audit_sections, draw_audits, label_audits
 
 DIFFERENCES_TEXT = (
     "Means over seeds, and the mean of paired differences with its 95 % interval (Student's t). In bold: the interval"
@@ -34,8 +35,8 @@ def build_report_page(experiment: Experiment, findings: Findings) -> Page:
     refusals = ", ".join(f"{reason}: {count}" for reason, count in findings.refused.items())
 
     audits = label_audits(findings.audits)
-    audit_charts = [draw_audits(audits)] if audits else []
-    audit_sections = [build_audit_section(f"Audit of {label}", audit) for label, audit in audits.items()]
+    audit_charts = draw_audits(audits) if audits else []
+    audit_sections = [part for label, audit in audits.items() for part in build_audit_sections(audit, f" ({label})")]
 
     return Page(
         title=f"{metadata.name}: {' and '.join(labels)}",

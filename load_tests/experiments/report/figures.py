@@ -10,7 +10,7 @@ import polars as pl
 
 from dispatcher.core.money import get_minor_units_per_unit
 from geo.units import Floats
-from load_tests.experiments.report.page import format_measure
+from load_tests.experiments.report.measure_rows import format_measure
 
 # In a comparison, each colour stands for one policy in every chart.
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#F0E442", "#000000")

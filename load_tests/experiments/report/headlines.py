@@ -12,7 +12,7 @@ from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import Experiment
 from load_tests.experiments.reactions import describe_reactions, find_varied_fields, list_caveats
 from load_tests.experiments.report.experiment_report import build_sections
-from load_tests.experiments.report.page import Row, Section
+from services.analysis.page import Row, Section
 
 HEADLINES = (
     "not_ordered_share",

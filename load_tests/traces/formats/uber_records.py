@@ -62,6 +62,7 @@ class Trip:
     metres: float | None
     fare: int | None
     pay: int | None = None
+    tip: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +71,7 @@ class PaymentLine:
 
     time_us: int
     amount: int
+    is_tip: bool
 
 
 @dataclass(slots=True)
@@ -123,6 +125,7 @@ def read_archive(path: Path, options: ReadOptions, tally: Tally) -> Archive:
     for worker in workers:
         worker.trips.sort(key=lambda trip: trip.request_us)
         _assign_pay(worker, currency, tally)
+        _assign_tips(worker, tally)
 
     longest = max((table for table in tables if table.layout.content == "trips"), key=len)
     return Archive(longest.layout.platform, currency, time_zone, workers)
@@ -167,7 +170,8 @@ _GROUPED_INTEGER = re.compile(r"-?[1-9]\d{0,2}(,\d{3})+")
 _DELIVERY_PRODUCT = re.compile("eats|deliver", re.IGNORECASE)
 # The categories and classifications of lines that are not pay. Uber deducts the cash that a driver collected from the
 # payout, but the driver has still earned it.
-_NOT_PAY = re.compile(r"(?<![a-z])(tax|tip|tolls?|cash_collected|airport.(fee|surcharge)|cleaning|parking)(?![a-z])")
+_NOT_PAY = re.compile(r"(?<![a-z])(tax|tolls?|cash_collected|airport.(fee|surcharge)|cleaning|parking)(?![a-z])")
+_TIP = re.compile(r"(?<![a-z])tip(?![a-z])")
 
 
 @dataclass(frozen=True)
@@ -234,7 +238,8 @@ class _Parser:
         )
 
     def _parse_payment_line(self, row: Row) -> PaymentLine | None:
-        if _NOT_PAY.search(f"{row.get('category', '')} {row.get('classification', '')}".lower()):
+        kind = f"{row.get('category', '')} {row.get('classification', '')}".lower()
+        if _NOT_PAY.search(kind):
             return None
 
         (time_us,) = self._parse_times(row, "time")
@@ -242,7 +247,7 @@ class _Parser:
         if time_us is None or amount is None:
             self.tally.note(f"payments: rows without a time or an amount in {self.currency}, ignored", 1)
             return None
-        return PaymentLine(time_us, amount)
+        return PaymentLine(time_us, amount, is_tip=bool(_TIP.search(kind)))
 
     def _parse_amount(self, row: Row, name: str) -> int | None:
         text = _MONEY_FORMATTING.sub("", row.get(name, ""))
@@ -318,7 +323,8 @@ def _assign_pay(worker: Worker, currency: str, tally: Tally) -> None:
     """
     payments = Counter[int]()
     for line in worker.payment_lines:
-        payments[line.time_us] += line.amount
+        if not line.is_tip:
+            payments[line.time_us] += line.amount
 
     for trip in worker.trips:
         trip.pay = payments.pop(trip.request_us, None)
@@ -333,6 +339,18 @@ def _assign_pay(worker: Worker, currency: str, tally: Tally) -> None:
 
     total = format_money(payments.total(), currency)
     tally.note(f"payments that match no trip, ignored ({total} in total)", len(payments))
+
+
+def _assign_tips(worker: Worker, tally: Tally) -> None:
+    """Add each tip to the paid trip that is nearest in time, if there is one within a day."""
+    trips = [trip for trip in worker.trips if trip.pay and trip.state == "completed"]
+    for line in filter(lambda line: line.is_tip, worker.payment_lines):
+        index = bisect_left(trips, line.time_us, key=lambda trip: trip.request_us)
+        by_gap = {abs(trip.request_us - line.time_us): trip for trip in trips[max(index - 1, 0) : index + 1]}
+        if by_gap and min(by_gap) < 24 * HOUR_US:
+            by_gap[min(by_gap)].tip += line.amount
+        else:
+            tally.note("tips that match no trip, ignored", 1)
 
 
 # --- Currency and time zone

@@ -16,9 +16,9 @@ function describeEffect(tile, { verdict, effect, low, high }) {
   const withUnit = (value) => `${tenths.format(value)}\u00a0${pgettext("board", tile.unit)}`;
   const inWords = (value) => `${withUnit(value)} ${pgettext("board", tile.meaning)}`;
   if (verdict === "AUDIT_VERDICT_NOT_FOUND")
-    return [el("p", {}, gettext("at most {effect}", { effect: inWords(Math.max(high, 0)) }))];
+    return [el("p", {}, gettext("at most {effect}", { effect: inWords(Math.max(high, -low)) }))];
 
-  const interval = gettext("99% interval: {low} to {high}", { low: tenths.format(low), high: withUnit(high) });
+  const interval = gettext("Confidence interval: {low} to {high}", { low: tenths.format(low), high: withUnit(high) });
   return [el("p", {}, inWords(effect)), el("p", { class: "quiet" }, interval)];
 }
 

@@ -8,7 +8,7 @@ from google.protobuf.message import DecodeError
 
 from dispatcher.log.sql import DATABASE_ERRORS, query
 from dispatcher.log.store import LogReader
-from gig.v1.transparency_service_pb2 import AuditSummary
+from gig.v1.transparency_service_pb2 import AuditFinding, AuditSummary
 from services.runtime.logs import redact_error
 from services.runtime.tasks import PeriodicTask
 
@@ -16,6 +16,15 @@ log = logging.getLogger(__name__)
 
 # Wall seconds between two reads.
 EVERY_S = 30.0
+# The names under which 0.5.0 stored its tests. Two measured their effect in another unit, so only the verdict is kept.
+RENAMED = {
+    "personalised_pay": "pay:courier",
+    "pay_by_acceptance": "pay:acceptance_rate",
+    "priority_by_rating": "offers:rating",
+    "priority_by_acceptance": "offers:acceptance_rate",
+    "decline_penalty": "offers:just_declined",
+}
+IN_OTHER_UNITS = ("pay_by_acceptance", "decline_penalty")
 
 
 class StoredAudit(PeriodicTask):
@@ -28,6 +37,16 @@ class StoredAudit(PeriodicTask):
     async def work(self) -> None:
         try:
             body = await self._reader.database.fetchval(query("audit_summary"), self._reader.market_id)
-            self.summary = None if body is None else AuditSummary.FromString(body)
+            self.summary = None if body is None else _upgrade(AuditSummary.FromString(body))
         except (DecodeError, *DATABASE_ERRORS) as error:
             log.warning("cannot read the audit result, and will try again: %s", redact_error(error))
+
+
+def _upgrade(stored: AuditSummary) -> AuditSummary:
+    """Return a summary with the current test names, and without the unreliable take-rate verdict of 0.5.0."""
+    findings = [finding for finding in stored.findings if finding.test != "rising_take_rate"]
+    for finding in findings:
+        if finding.test in IN_OTHER_UNITS:
+            finding.CopyFrom(AuditFinding(test=finding.test, verdict=finding.verdict))
+        finding.test = RENAMED.get(finding.test, finding.test)
+    return AuditSummary(create_time=stored.create_time, findings=findings)

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from typer.testing import CliRunner
 
 from gig import research
-from load_tests.experiments.report.audit_report import draw_audits
+from services.audit.report import draw_audits
 from services.cli.main import app
 from tests.support.audit import simulate
 from tests.support.generated_archives import generated_archive

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from load_tests.experiments.comparison import RESULTS, build_differences_table, compute_interval, is_significant
-from load_tests.experiments.report.page import format_number
+from load_tests.experiments.report.measure_rows import format_number
 from load_tests.traces.schema import build_table_from_rows
 
 

@@ -13,7 +13,7 @@ from gig.v1.courier_service_pb2 import RepriceRideRequest
 from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
 from gig.v1.policy_pb2 import Policy
 from gig.v1.types_pb2 import JOB_KIND_DELIVERY, JOB_KIND_RIDE
-from services.analysis.audit.event_log import LogObserver
+from services.audit.event_log import LogObserver
 from tests.dispatcher.market.repricing.test_replay import read_side, reprice, sum_posted
 from tests.support.kit import north, spec
 from tests.support.market.changes import dropoff, quote

@@ -9,9 +9,9 @@ from prometheus_client import CollectorRegistry
 
 from gig.client import AsyncOperatorClient
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from services.analysis.audit import results, run_audit
-from services.analysis.audit.event_log import NOT_REPRODUCIBLE
-from services.analysis.audit.stored_market import observe_recent_offers, store_audit
+from services.audit import results, run_audit
+from services.audit.event_log import NOT_REPRODUCIBLE
+from services.audit.stored_market import observe_recent_offers, store_audit
 from services.worker.metrics import ScrapedMarket, ServiceCollector
 from tests.support.signing import WALLET
 

@@ -1,6 +1,7 @@
 """The audit's estimators: linear regression, a variance component, a conditional logit and a Poisson ratio.
 
-All intervals are two-sided at 99 %. Labels are integer codes from 0, as ``encode`` returns them.
+Intervals are two-sided, with the error probability ``tail`` at each end. Labels are integer codes from 0, as ``encode``
+returns them.
 """
 
 from __future__ import annotations
@@ -14,9 +15,10 @@ import scipy
 
 from geo.units import Bools, Floats, Ints
 
-TAIL = 0.005
 # Directions with less than this share of the variance count as collinear.
 RANK_TOLERANCE = 1e-10
+# Added to the diagonal of a matrix of cross products, so that collinear columns share their effect.
+RIDGE = 1e-6
 MAX_NEWTON_STEPS = 100
 
 
@@ -26,6 +28,10 @@ class Estimate(NamedTuple):
     effect: float
     low: float
     high: float
+
+    def to_magnitude(self) -> Estimate:
+        """Return the estimate with a positive effect, for a sentence that states the direction in words."""
+        return self if self.effect >= 0 else Estimate(-self.effect, -self.high, -self.low)
 
 
 def encode(table: pl.DataFrame, *keys: str | pl.Expr) -> Ints:
@@ -39,8 +45,8 @@ def build_indicators(codes: Ints, values: Floats | None = None) -> scipy.sparse.
     return scipy.sparse.csr_array((entries, (np.arange(codes.size), codes)))
 
 
-def _build_t_interval(effect: float, variance: float, clusters: int) -> Estimate:
-    margin = scipy.stats.t.isf(TAIL, clusters - 1) * np.sqrt(variance)
+def _build_t_interval(effect: float, variance: float, clusters: int, tail: float) -> Estimate:
+    margin = scipy.stats.t.isf(tail, clusters - 1) * np.sqrt(variance)
     return Estimate(float(effect), float(effect - margin), float(effect + margin))
 
 
@@ -66,7 +72,7 @@ class Controls:
         self.rank = int(is_kept.sum())
 
     def remove_from(self, values: Floats) -> Floats:
-        """Return the residuals of a variable, shape (n,)."""
+        """Return the residuals of variables, shape (n,) or (n, k)."""
         coefficients = self._to_basis @ (self._to_basis.T @ (self._matrix.T @ values))
         return np.asarray(values - self._matrix @ coefficients)
 
@@ -76,29 +82,40 @@ class Controls:
         return np.asarray((columns.T @ columns).toarray() - explained @ explained.T)
 
 
-def estimate_slope(outcome: Floats, regressor: Floats, controls: Controls, clusters: Ints) -> Estimate | None:
-    """Return a regression slope with a cluster-robust interval, or None if the controls determine the regressor.
+class Regression:
+    """A least-squares fit of an outcome (n,) on possibly collinear regressors (n, k), with cluster-robust intervals.
 
-    All arrays have shape (n,). Source: Cameron and Miller, "A Practitioner's Guide to Cluster-Robust Inference",
-    Journal of Human Resources 50 (2015).
+    The variance leaves out one cluster at a time, because an effect may rest on a few of them. Source: MacKinnon,
+    Nielsen and Webb, "Fast and Reliable Jackknife and Bootstrap Methods for Cluster-Robust Inference" (2023).
+
+    Attributes:
+        gram (k, k): The cross products of the regressors, after removing the controls.
+        residuals (n,): What neither the regressors nor the controls explain.
     """
-    y = controls.remove_from(outcome)
-    x = controls.remove_from(regressor)
-    freedom = x.size - controls.rank - 1
-    if freedom < 1 or x @ x <= RANK_TOLERANCE * (regressor @ regressor):
-        return None
 
-    slope = float(x @ y / (x @ x))
-    scores = np.bincount(clusters, x * (y - slope * x)) / (x @ x)
-    correction = scores.size / (scores.size - 1) * (x.size - 1) / freedom
-    return _build_t_interval(slope, float(correction * scores @ scores), scores.size)
+    def __init__(self, outcome: Floats, regressors: Floats, controls: Controls, clusters: Ints) -> None:
+        y = controls.remove_from(outcome)
+        x = controls.remove_from(regressors)
+        self.gram = x.T @ x
+        gram = self.gram + RIDGE * np.eye(x.shape[1])
+        self._slopes = np.linalg.solve(gram, x.T @ y)
+        self.residuals = y - x @ self._slopes
+
+        members = np.split(clusters.argsort(), np.bincount(clusters).cumsum()[:-1])
+        shifts = [np.linalg.solve(gram - x[rows].T @ x[rows], x[rows].T @ self.residuals[rows]) for rows in members]
+        self._shifts = np.array(shifts) * np.sqrt(y.size / max(y.size - controls.rank, 1))
+
+    def estimate_sum(self, weights: Floats, clusters: int, tail: float) -> Estimate:
+        """Return a sum of the slopes with these weights (k,). ``clusters`` is the number that it rests on."""
+        shifts = self._shifts @ weights
+        return _build_t_interval(float(weights @ self._slopes), float(shifts @ shifts), clusters, tail)
 
 
-def estimate_spread(outcome: Floats, groups: Ints, controls: Controls) -> Estimate | None:
-    """Return the standard deviation of the group effects, net of sampling noise, or None if controls determine them.
+def estimate_spread(outcome: Floats, groups: Ints, controls: Controls, tail: float) -> tuple[Estimate | None, Floats]:
+    """Return the standard deviation of the group effects, net of sampling noise, and each group's effect.
 
-    Both arrays have shape (n,). The interval inverts the F test of the group effects. Source: Wald, "A Note on
-    Regression Analysis", Annals of Mathematical Statistics 18 (1947).
+    Both arrays have shape (n,). There is no estimate if the controls determine the groups. The interval inverts the F
+    test of the group effects. Source: Wald, "A Note on Regression Analysis", Annals of Mathematical Statistics (1947).
     """
     y = controls.remove_from(outcome)
     members = build_indicators(groups)
@@ -111,11 +128,11 @@ def estimate_spread(outcome: Floats, groups: Ints, controls: Controls) -> Estima
 
     freedom = y.size - controls.rank - contrasts.size
     if freedom < 1 or not contrasts.size:
-        return None
+        return None, np.empty(0)
     noise = max((y @ y - precisions @ contrasts**2) / freedom, RANK_TOLERANCE)
 
-    def solve(tail: float) -> float:
-        quantile = scipy.stats.f.isf(tail, contrasts.size, freedom)
+    def solve(probability: float) -> float:
+        quantile = scipy.stats.f.isf(probability, contrasts.size, freedom)
 
         def compute_excess(spread: float) -> float:
             return float(np.mean(contrasts**2 / (noise / precisions + spread**2)) - quantile)
@@ -124,7 +141,7 @@ def estimate_spread(outcome: Floats, groups: Ints, controls: Controls) -> Estima
             return 0.0
         return float(scipy.optimize.brentq(compute_excess, 0, 2 * np.sqrt(np.mean(contrasts**2) / quantile)))
 
-    return Estimate(solve(0.5), solve(TAIL), solve(1 - TAIL))
+    return Estimate(solve(0.5), solve(tail), solve(1 - tail)), axes[:, is_estimable] @ contrasts
 
 
 # --- Discrete choice
@@ -144,27 +161,27 @@ class ChoiceModel:
     covariance: Floats
     influence: Floats
 
-    def is_predictive(self, weights: Floats) -> bool:
+    def is_predictive(self, weights: Floats, tail: float) -> bool:
         """Return whether a weighted sum of the coefficients is significantly positive, by the model-based variance."""
         return bool(
-            weights @ self.coefficients > scipy.stats.norm.isf(TAIL) * np.sqrt(weights @ self.covariance @ weights)
+            weights @ self.coefficients > scipy.stats.norm.isf(tail) * np.sqrt(weights @ self.covariance @ weights)
         )
 
-    def estimate_sum(self, weights: Floats) -> Estimate:
-        """Return a weighted sum of the coefficients. ``weights`` has shape (k,)."""
-        return self._build_interval(float(weights @ self.coefficients), weights)
+    def estimate_sum(self, weights: Floats, clusters: int, tail: float) -> Estimate:
+        """Return a sum of the coefficients with these weights (k,). ``clusters`` is the number that it rests on."""
+        return self._build_interval(float(weights @ self.coefficients), weights, clusters, tail)
 
-    def estimate_ratio(self, numerator: Floats, denominator: Floats) -> Estimate:
+    def estimate_ratio(self, numerator: Floats, denominator: Floats, clusters: int, tail: float) -> Estimate:
         """Return the ratio of two weighted sums, by the delta method."""
         divisor = denominator @ self.coefficients
         ratio = float(numerator @ self.coefficients / divisor)
-        return self._build_interval(ratio, (numerator - ratio * denominator) / divisor)
+        return self._build_interval(ratio, (numerator - ratio * denominator) / divisor, clusters, tail)
 
-    def _build_interval(self, effect: float, gradient: Floats) -> Estimate:
+    def _build_interval(self, effect: float, gradient: Floats, clusters: int, tail: float) -> Estimate:
         # The cluster-robust variance collapses if the model predicts every choice, so use the larger of the two.
         scores = self.influence @ gradient
         variance = max(scores.size * scores.var(ddof=1), float(gradient @ self.covariance @ gradient))
-        return _build_t_interval(effect, variance, scores.size)
+        return _build_t_interval(effect, variance, clusters, tail)
 
 
 def compute_log_probabilities(utility: Floats, sets: Ints) -> Floats:
@@ -215,8 +232,8 @@ def fit_choices(features: Floats, is_chosen: Bools, sets: Ints, clusters: Ints, 
     return ChoiceModel(coefficients, covariance, scores @ covariance / (1 - leverage))
 
 
-def estimate_shortfall(observed: int, expected: float) -> Estimate:
+def estimate_shortfall(observed: int, expected: float, tail: float) -> Estimate:
     """Return the percentage by which a count is below its expectation, with Garwood's (1936) exact Poisson interval."""
-    highest = scipy.stats.gamma.isf(TAIL, observed + 1)
-    lowest = scipy.stats.gamma.ppf(TAIL, observed) if observed else 0
+    highest = scipy.stats.gamma.isf(tail, observed + 1)
+    lowest = scipy.stats.gamma.ppf(tail, observed) if observed else 0
     return Estimate(*(float(100 * (1 - count / expected)) for count in (observed, highest, lowest)))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
@@ -15,6 +15,7 @@ from dispatcher.core.messages import value_name
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.log.files import read_log, replay_error
 from dispatcher.market import Market, Round, queries
+from dispatcher.market.job_model.stops import FIRST
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.measures.records.window import WHOLE_LOG, Window
 from dispatcher.pricing.prices import STOPS, get_applied_surge
@@ -22,14 +23,15 @@ from dispatcher.pricing.tariffs import PARCELS, URGENT, WEIGHT, ZONE, is_flat
 from geo.travel.roads.model import Roads, RoadTimes
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
 from matching.edges.costs import MILLI, TERMS, compute_pair_terms
 from matching.edges.graph import Candidates
 from matching.problem import MISSING, Weights
 from matching.solve.round import prepare
-from services.analysis.audit.observations import BUNDLED, CANDIDATES, OFFERS, Observations
 from services.analysis.tables.files import BATCH_SIZE, Batch, compute_pseudonym
+from services.audit.observations import BUNDLED, CANDIDATES, OFFERS, TRIPS, Observations
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 # With these weights, the cost terms are plain measurements and reveal nothing about the policy's own weights.
@@ -77,6 +79,7 @@ class LogObserver:
         self._is_simulated = False
         self._offers = _TableBuilder(OFFERS)
         self._candidates = _TableBuilder(CANDIDATES)
+        self._trips: dict[str, Row] = {}
         self._open_offers: dict[str, Row] = {}
         # A round is logged after the events that arrived while it was being solved, so events are applied with a delay.
         self._pending = deque[events_pb.Event]()
@@ -94,8 +97,17 @@ class LogObserver:
         self._advance(self._market.sequence + len(self._pending))
         for row in self._open_offers.values():
             self._offers.add(row)
+
+        trips = pl.DataFrame(list(self._trips.values()), {"job_id": pl.String, **TRIPS})
+        policy = queries.policy(self._market)
         return Observations(
-            self._offers.build(), self._candidates.build(), has_all_offers=True, is_simulated=self._is_simulated
+            trips=trips.drop("job_id"),
+            offers=self._offers.build().update(trips.select("job_id", "tip_minor_units"), on="job_id"),
+            candidates=self._candidates.build(),
+            has_all_offers=True,
+            is_simulated=self._is_simulated,
+            currency=policy.currency_code,
+            time_zone=policy.time_zone or "UTC",
         )
 
     def _advance(self, sequence: int) -> None:
@@ -106,6 +118,7 @@ class LogObserver:
             try:
                 self._observe_event(event, exclusions)
                 self._market.apply([event])
+                self._observe_trip(event)
             except Exception as error:  # a damaged event can raise any exception
                 raise replay_error(self._market.market_id, event, error) from error
 
@@ -123,8 +136,18 @@ class LogObserver:
             row["answer_time"] = timestamp_us(event.time)
             self._offers.add(row)
 
+    def _observe_trip(self, event: events_pb.Event) -> None:
+        if event.HasField("job_completed") and self._is_in_window(event):
+            job = queries.job(self._market, event.job_completed.job_id)
+            self._trips[job.job_id] = _describe_trip(job)
+        elif trip := self._trips.get(event.tip_added.job.job_id):
+            trip["tip_minor_units"] = event.tip_added.job.money.tip_minor_units
+
+    def _is_in_window(self, event: events_pb.Event) -> bool:
+        return self._window.start_us <= timestamp_us(event.time) <= self._window.end_us
+
     def _is_observed_offer(self, event: events_pb.Event) -> bool:
-        return event.HasField("offer_made") and self._window.start_us <= timestamp_us(event.time) <= self._window.end_us
+        return event.HasField("offer_made") and self._is_in_window(event)
 
     def _observe_round(self) -> dict[str, str | None]:
         """Record the candidates of the pending round. Return the reason to exclude each of its offers, if any."""
@@ -179,15 +202,42 @@ class LogObserver:
 
 
 def observe_log_file(
-    path: Path, roads: RoadTimes | None, window: Window = WHOLE_LOG, report: ProgressCallback = ignore_progress
+    path: Path,
+    roads: RoadTimes | None,
+    window: Window = WHOLE_LOG,
+    report: ProgressCallback = ignore_progress,
+    groups: Mapping[str, str] | None = None,
 ) -> Observations:
-    """Observe the offers in a log file. Raises LogFileError and DamagedLog."""
+    """Observe a log file. ``groups`` has each simulated courier's group. Raises LogFileError and DamagedLog."""
     length = sum(1 for _ in read_log(path))
-    observer = LogObserver(Market.new(Roads(roads)), window)
+    market = Market.new(Roads(roads))
+    observer = LogObserver(market, window)
     for event in read_log(path):
         observer.add(event)
         report(event.sequence / length)
-    return observer.finish()
+
+    observed = observer.finish()
+    if groups is None:
+        return observed
+
+    by_pseudonym = {compute_pseudonym(market.secret, courier_id): group for courier_id, group in groups.items()}
+    group = pl.col("courier_id").replace_strict(by_pseudonym, default=None, return_dtype=pl.String).alias("group")
+    return replace(
+        observed, offers=observed.offers.with_columns(group), candidates=observed.candidates.with_columns(group)
+    )
+
+
+def _describe_trip(job: job_pb.Job) -> Row:
+    pickup_us = timestamp_us(job.stops[FIRST].end_time)
+    return {
+        "job_id": job.job_id,
+        "make_time": pickup_us,
+        "pay_minor_units": job.money.pay_minor_units,
+        "fare_minor_units": job.money.fare_minor_units,
+        "tip_minor_units": job.money.tip_minor_units,
+        "trip_distance_metres": job.trip_distance_metres,
+        "trip_duration_s": (timestamp_us(job.end_time) - pickup_us) / SECOND,
+    }
 
 
 def _describe_candidates(market: Market, round_: Round, edges: Candidates) -> Iterator[Row]:
@@ -223,10 +273,6 @@ def _describe_offer(market: Market, offer: offer_pb.Offer) -> Row:
     lines = offered.pay.lines
 
     tariff = [value_name(types_pb.JobKind, job.kind), job.pay_tariff_name, "flat" if is_flat(lines) else ""]
-    fare_tariff = [job.fare_tariff_name, f"{client_id} v{job.tariff_version}" if job.tariff_version else ""]
-    fare_tariff += [value_name(types_pb.PriceLineKind, line.kind) for line in job.fare.lines if line.kind in SURCHARGES]
-    top_up = sum(line.minor_units for line in lines if line.kind == types_pb.PRICE_LINE_KIND_MINIMUM)
-
     return {
         "offer_id": offer.offer_id,
         "job_id": job.job_id,
@@ -237,7 +283,6 @@ def _describe_offer(market: Market, offer: offer_pb.Offer) -> Row:
         "pay_minor_units": offered.pay.total.minor_units,
         "fare_minor_units": job.fare.total.minor_units,
         "surcharge_minor_units": sum(line.minor_units for line in lines if line.kind in SURCHARGES),
-        "minimum_top_up_minor_units": top_up,
         "surge_percent": get_applied_surge(job).percent,
         "trip_distance_metres": offered.trip_distance_metres,
         "trip_duration_s": offered.trip_duration.seconds,
@@ -246,7 +291,6 @@ def _describe_offer(market: Market, offer: offer_pb.Offer) -> Row:
         "pickup_longitude": offered.pickup.position.longitude,
         "vehicle": value_name(types_pb.VehicleType, queries.couriers(market)[offer.courier_id].profile.vehicle_type),
         "tariff": ", ".join(filter(None, tariff)),
-        "fare_tariff": ", ".join(filter(None, fare_tariff)),
         "policy_version": str(job.policy_version),
         "excluded": "agreed price" if job.has_agreed_fare else _find_exclusion(offer),
     }

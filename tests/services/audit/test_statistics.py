@@ -9,7 +9,7 @@ from statsmodels.discrete.conditional_models import ConditionalLogit
 from statsmodels.regression.linear_model import OLS
 from statsmodels.stats.rates import confint_poisson
 
-from services.analysis.audit.statistics import (
+from services.audit.statistics import (
     Controls,
     estimate_shortfall,
     estimate_slope,

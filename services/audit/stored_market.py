@@ -11,9 +11,10 @@ from dispatcher.log.store import LogReader
 from dispatcher.measures import Window
 from geo.travel.roads.model import Roads, RoadTimes
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from services.analysis.audit.event_log import LogObserver
-from services.analysis.audit.observations import Observations
-from services.analysis.audit.results import Audit
+from services.audit.event_log import LogObserver
+from services.audit.observations import Observations
+from services.audit.results import Audit
+from services.metrics.audit_tests import AUDIT_TESTS
 from services.runtime.progress import ProgressCallback
 from services.worker.recovery.snapshots import restore_before_time
 
@@ -39,10 +40,11 @@ async def observe_recent_offers(
 
 
 async def store_audit(log: LogReader, audit: Audit) -> None:
-    """Replace the market's stored result. It contains no personal data."""
+    """Replace the market's stored result of the built-in tests. It contains no personal data."""
     summary = transparency_pb.AuditSummary()
     summary.create_time.GetCurrentTime()
-    for name, finding in audit.findings.items():
+    for name in (test.name for test in AUDIT_TESTS):
+        finding = audit.findings[name]
         verdict = parse_enum_value(transparency_pb.AuditVerdict, finding.verdict.name)
         summary.findings.add(test=name, verdict=verdict, effect=finding.effect, low=finding.low, high=finding.high)
 

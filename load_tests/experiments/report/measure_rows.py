@@ -1,0 +1,64 @@
+"""Format measures as the labelled rows of a report."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from itertools import groupby
+from typing import Any
+
+from dispatcher.measures.units import format_change, format_value
+from load_tests.experiments.comparison import MEASURES_BY_NAME, NOISE, SERVICE_PARTS, is_significant
+from services.analysis.page import Row
+
+_FAMILIES = ("service", "qualification", "monetisation", "automation", "governmentality")
+
+
+def format_measure(key: str) -> str:
+    """Return a measure's display name, for example "Courier time: on job" for "Courier time: P3"."""
+    if key in SERVICE_PARTS:
+        return SERVICE_PARTS[key].label
+
+    name, _, part = key.partition(": ")
+    label = MEASURES_BY_NAME[name].describe(part or "all").label
+    return f"{name}: {label}" if label else name
+
+
+def build_difference_rows(differences: Iterable[dict[str, Any]], currency: str) -> list[Row]:
+    """Return rows of differences, by family in the catalogue's order."""
+    return _group_by_family(differences, lambda row: _to_difference_row(row, currency))
+
+
+def build_value_rows(values: Iterable[dict[str, Any]], currency: str) -> list[Row]:
+    """Return rows of values without a comparison, by family in the catalogue's order."""
+    return _group_by_family(
+        values,
+        lambda row: Row(cells=(format_measure(row["measure"]), format_value(row["value"], row["unit"], currency))),
+    )
+
+
+def _group_by_family(rows: Iterable[dict[str, Any]], to_row: Callable[[dict[str, Any]], Row]) -> list[Row]:
+    ordered = sorted(rows, key=lambda row: _FAMILIES.index(row["family"]))
+    table: list[Row] = []
+    for family, members in groupby(ordered, key=lambda row: str(row["family"])):
+        table += [Row(family=family), *map(to_row, members)]
+    return table
+
+
+def _to_difference_row(row: dict[str, Any], currency: str) -> Row:
+    means = (format_value(row[name], row["unit"], currency) for name in ("baseline_mean", "mean"))
+    difference, low, high = (format_change(row[name], row["unit"], currency) for name in ("difference", "low", "high"))
+    interval = "too few seeds" if row["low"] is None else f"{low} to {high}"
+
+    cells = (format_measure(row["measure"]), *means, difference, interval)
+    return Row(cells=cells, clear=is_significant(row["low"], row["high"]))
+
+
+def format_number(value: float | None) -> str:
+    """Format a number with four significant digits and thousands separators."""
+    if value is None:
+        return "–"
+    if abs(value) < NOISE:
+        return "0"
+    if abs(value) >= 1000:
+        return f"{value:,.0f}"
+    return f"{value:.4g}"

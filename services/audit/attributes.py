@@ -1,0 +1,196 @@
+"""The attributes that the audit tests, and how each is split into levels that can be compared."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import numpy as np
+import polars as pl
+
+from geo.units import Bools, Floats, Ints
+from services.audit.observations import ANSWERS, MAX_CATEGORIES, format_amount
+from services.audit.statistics import RIDGE, encode
+
+# The built-in attributes of a courier, which ``add_history`` derives from earlier answers.
+HISTORY = ("acceptance_rate", "just_declined", "decline_streak")
+# A courier's acceptance rate starts at the market average, which has the weight of this many offers.
+PRIOR_OFFERS = 2
+JUST_DECLINED_S = 180
+DECLINED_EARLIER_S = 900
+STREAK_S = 1800
+WORDING = {
+    "acceptance_rate": "with an acceptance rate",
+    "just_declined": "who declined in the last 3 min",
+    "decline_streak": "who recently declined twice in a row",
+    "attempt": "who are not the first to be asked",
+    "rating": "rated",
+    "tip_minor_units": "who are tipped",
+    "group": "in group",
+}
+# Narrow levels between the quartiles locate a threshold that falls there.
+QUANTILES = (0.1, 0.25, 0.35, 0.45, 0.55, 0.65, 0.75, 0.9)
+# The least that each side of a comparison needs.
+MIN_ROWS = 30
+MIN_COURIERS = 3
+# Two attributes cannot be told apart if one multiplies the variance of the other's effect by this much.
+MAX_VARIANCE_INFLATION = 20
+
+
+def add_history(rows: pl.DataFrame, offers: pl.DataFrame) -> pl.DataFrame:
+    """Add ``HISTORY`` and ``declined_earlier`` to rows with a ``courier_id`` and a ``make_time``, and sort by time.
+
+    Only earlier answers count, because the answer to an offer depends on its pay. The user's own columns take priority.
+    """
+    time = pl.coalesce("answer_time", "make_time")
+    answers = offers.filter(pl.col("outcome").is_in(ANSWERS), time.is_not_null()).sort(time, "offer_id")
+    is_accepted = pl.col("outcome") == "accepted"
+    market_rate = answers.select(is_accepted.mean()).item() or 0.0
+    rate = (is_accepted.cum_sum() + PRIOR_OFFERS * market_rate) / (is_accepted.cum_count() + PRIOR_OFFERS)
+
+    history = answers.select(
+        "courier_id",
+        make_time=time,
+        rate=rate.over("courier_id"),
+        decline_time=pl.when(outcome="declined").then(time).forward_fill().over("courier_id"),
+        twice=(~is_accepted & ~is_accepted.shift()).over("courier_id"),
+    )
+    rows = rows.sort("make_time", "offer_id", "courier_id")
+    joined = rows.select("courier_id", "make_time").join_asof(
+        history, on="make_time", by="courier_id", allow_exact_matches=False, check_sortedness=False
+    )
+
+    since_s = (pl.col("make_time") - pl.col("decline_time")).dt.total_seconds()
+    derived = joined.select(
+        acceptance_rate=pl.col("rate").fill_null(market_rate),
+        just_declined=since_s < JUST_DECLINED_S,
+        decline_streak=pl.col("twice") & (since_s < STREAK_S),
+        # This control keeps a longer penalty out of the other estimates.
+        declined_earlier=since_s.is_between(JUST_DECLINED_S, DECLINED_EARLIER_S),
+    )
+    return rows.hstack(derived.fill_null(value=False).drop(rows.columns, strict=False))
+
+
+@dataclass(frozen=True, slots=True)
+class Side:
+    """One side of a comparison: a label that can start a sentence, and a mask of its rows, shape (n,)."""
+
+    label: str
+    rows: Bools
+
+
+@dataclass(frozen=True, slots=True)
+class Comparison:
+    """Two sets of rows that differ in an attribute. One that is not ``is_required`` is reported only if it is found."""
+
+    subject: Side
+    reference: Side
+    is_required: bool = True
+
+
+class Design:
+    """The attributes of one model.
+
+    Attributes:
+        matrix (n, k): An indicator for each level of each attribute. Unknown values are a level of their own.
+        owners (k,): The attribute of each column.
+        couriers (n,): The code of each row's courier.
+        comparisons: By attribute, the comparisons that have enough data.
+        untested: By attribute, the labels of the categories that do not.
+    """
+
+    def __init__(self, rows: pl.DataFrame, names: Sequence[str], currency: str) -> None:
+        self.couriers = encode(rows, "courier_id")
+        self.comparisons: dict[str, list[Comparison]] = {}
+        self.untested: dict[str, list[str]] = {}
+
+        blocks = []
+        for name in names:
+            is_continuous = rows[name].dtype.is_numeric() and rows[name].drop_nulls().n_unique() > MAX_CATEGORIES
+            split = _split_numbers if is_continuous else _split_categories
+            levels, comparisons = split(rows[name], currency)
+            blocks.append(levels[:, None] == np.unique(levels))
+            self.comparisons[name] = [pair for pair in comparisons if self._has_data(pair)]
+            self.untested[name] = [
+                pair.subject.label for pair in comparisons if pair.is_required and not self._has_data(pair)
+            ]
+
+        self.matrix: Floats = np.hstack(blocks, dtype=np.float64)
+        self.owners = np.repeat(names, [block.shape[1] for block in blocks])
+
+    def _has_data(self, pair: Comparison) -> bool:
+        rows = min(np.count_nonzero(pair.subject.rows), np.count_nonzero(pair.reference.rows))
+        return bool(rows >= MIN_ROWS) and self.count_couriers(pair) >= MIN_COURIERS
+
+    def count_couriers(self, pair: Comparison) -> int:
+        """Return the number of couriers on the smaller side, which limits the degrees of freedom."""
+        return min(np.unique(self.couriers[side.rows]).size for side in (pair.subject, pair.reference))
+
+    def build_contrast(self, name: str, pair: Comparison) -> Floats:
+        """Return the weights (k,) that turn the levels' coefficients into the difference between the two sides."""
+        shares = pair.subject.rows / pair.subject.rows.sum() - pair.reference.rows / pair.reference.rows.sum()
+        return np.asarray(shares @ self.matrix * (self.owners == name))
+
+    def find_twin(self, name: str, pair: Comparison, gram: Floats) -> str | None:
+        """Return what a comparison cannot be told apart from, if anything.
+
+        ``gram`` has the cross products (k, k) of the matrix, after removing what the model controls for.
+        """
+        contrast = self.build_contrast(name, pair)
+
+        def compute_variance(*names: str) -> float:
+            used = np.isin(self.owners, names)
+            block = gram[np.ix_(used, used)] + RIDGE * np.eye(used.sum())
+            return float(contrast[used] @ np.linalg.solve(block, contrast[used]))
+
+        alone = compute_variance(name)
+        if alone > 1:  # less information than in a single row
+            return "the control variables"
+
+        closest = max(self.comparisons, key=lambda other: compute_variance(name, other))
+        if compute_variance(name, closest) > MAX_VARIANCE_INFLATION * alone:
+            return closest
+        return "a combination of the other attributes" if compute_variance(*self.comparisons) > 1 else None
+
+
+def _split_categories(column: pl.Series, currency: str) -> tuple[Ints, list[Comparison]]:
+    """Compare each category with a reference: the first one in sort order that is not much rarer than the largest."""
+    levels = column.rank("dense").fill_null(0).to_numpy().astype(np.int64)
+    values = column.drop_nulls().unique().sort()
+    sides = [Side(_label(column.name, value, currency), levels == level) for level, value in enumerate(values, 1)]
+    if not sides:
+        return levels, []
+
+    min_rows = max(side.rows.sum() for side in sides) / 3 if len(sides) > 2 else 0
+    reference = next(side for side in sides if side.rows.sum() >= min_rows)
+    return levels, [Comparison(side, reference) for side in sides if side is not reference]
+
+
+def _split_numbers(column: pl.Series, currency: str) -> tuple[Ints, list[Comparison]]:
+    """Compare the outer quartiles, and also each outer decile, because quartiles dilute a rule for a small minority."""
+    values = column.cast(pl.Float64).to_numpy()
+    known = values[~np.isnan(values)]
+    # Even if most values are tied at the maximum, some must be above each edge.
+    edges = np.minimum(np.quantile(known, QUANTILES, method="lower"), np.unique(known)[-2])
+    edge_at = dict(zip(QUANTILES, edges, strict=True))
+
+    def compare(upper: float, lower: float, *, is_required: bool = False) -> Comparison:
+        above = Side(_label(column.name, edge_at[upper], currency, "above "), values > edge_at[upper])
+        below = Side(_label(column.name, edge_at[lower], currency, "up to "), values <= edge_at[lower])
+        return Comparison(above, below, is_required)
+
+    levels = np.where(np.isnan(values), -1, np.searchsorted(edges, values))
+    return levels, [compare(0.75, 0.25, is_required=True), compare(0.9, 0.55), compare(0.45, 0.1)]
+
+
+def _label(name: str, value: object, currency: str, relation: str = "") -> str:
+    """Return a phrase such as "couriers in group B" or "couriers who are tipped above $2.00"."""
+    couriers = f"couriers {WORDING.get(name, f'with {name}')}"
+    match value:
+        case bool():
+            return couriers if value else "the others"
+        case float() if name.endswith("_minor_units"):
+            value = format_amount(value, currency)
+        case float():
+            value = f"{value:.0f}" if abs(value) >= 100 else f"{value:.3g}"
+    return f"{couriers} {relation}{value}"

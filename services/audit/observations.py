@@ -1,0 +1,196 @@
+"""The audit's input: tables of completed trips, of offers, and of the couriers who were eligible for each offer.
+
+docs/guides/audit.md describes the columns.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import polars as pl
+
+from dispatcher.core.money import format_money
+
+TIME = pl.Datetime("us", "UTC")
+TRIPS = pl.Schema(
+    {
+        "make_time": TIME,
+        "pay_minor_units": pl.Float64(),
+        "fare_minor_units": pl.Float64(),
+        "tip_minor_units": pl.Float64(),
+        "trip_distance_metres": pl.Float64(),
+        "trip_duration_s": pl.Float64(),
+    }
+)
+OFFERS = pl.Schema(
+    {
+        "offer_id": pl.String(),
+        "job_id": pl.String(),
+        "courier_id": pl.String(),
+        "client_id": pl.String(),
+        **TRIPS,
+        "answer_time": TIME,
+        "outcome": pl.String(),
+        "surcharge_minor_units": pl.Float64(),
+        "surge_percent": pl.Float64(),
+        "pickup_distance_metres": pl.Float64(),
+        "pickup_latitude": pl.Float64(),
+        "pickup_longitude": pl.Float64(),
+        "vehicle": pl.String(),
+        "tariff": pl.String(),
+        "policy_version": pl.String(),
+        "excluded": pl.String(),
+        "excluded_from_dispatch": pl.String(),
+    }
+)
+CANDIDATES = pl.Schema(
+    {
+        "offer_id": pl.String(),
+        "courier_id": pl.String(),
+        "rating": pl.Float64(),
+        "pickup_s": pl.Float64(),
+        "idle_s": pl.Float64(),
+        "extra_trip_s": pl.Float64(),
+        "early_s": pl.Float64(),
+        "late_s": pl.Float64(),
+        "shift_time_s": pl.Float64(),
+        "income_gap": pl.Float64(),
+    }
+)
+# The outcomes that count towards an acceptance rate, and those over which the courier had no control.
+ANSWERS = ("accepted", "declined", "timed_out")
+OUTCOMES = (*ANSWERS, "withdrawn", "taken", "open", "cancelled")
+BUNDLED = "bundle or tour"
+
+# Smaller samples produce false alarms.
+MIN_OFFERS = 300
+MIN_COURIERS = 10
+MAX_CATEGORIES = 12
+# The standard columns that users can test. A model does not control for a column that it tests.
+LABELS = ("vehicle", "tariff", "policy_version", "client_id")
+TESTABLE = (*LABELS, "tip_minor_units", "rating", "idle_s", "income_gap")
+NO_DECLINES = "declined offers as well: without them, selective couriers appear to be treated differently"
+
+PAY = pl.col("pay_minor_units")
+FARE = pl.col("fare_minor_units")
+TIP = pl.col("tip_minor_units")
+
+
+class AuditError(ValueError):
+    """A table or column cannot be audited. The message names it, and says what to do."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Observations:
+    """What a platform was seen to do. Unknown values are null.
+
+    Attributes:
+        trips: One row per completed trip, with the columns of ``TRIPS``.
+        offers: One row per offer, with the columns of ``OFFERS`` and any extra attributes.
+        candidates: One row per offer and eligible courier, including its recipient, with the columns of ``CANDIDATES``.
+        has_all_offers: False if declined offers may be missing, as in a list of completed trips.
+        is_simulated: Whether the data are known to come from a replay or a demo.
+        currency: An ISO 4217 code, or empty if it is unknown.
+        notes: What was skipped or assumed when reading the input.
+    """
+
+    trips: pl.DataFrame
+    offers: pl.DataFrame
+    candidates: pl.DataFrame = field(default_factory=CANDIDATES.to_frame)
+    has_all_offers: bool = False
+    is_simulated: bool = False
+    currency: str
+    time_zone: str
+    notes: Sequence[str] = ()
+
+    def write_tables(self, folder: Path) -> None:
+        """Write the offers and candidates as Parquet files, which the audit can read again."""
+        self.offers.write_parquet(folder / "audit-offers.parquet")
+        self.candidates.write_parquet(folder / "audit-candidates.parquet")
+
+
+def observe_trips(trips: pl.DataFrame, currency: str, time_zone: str, notes: Sequence[str]) -> Observations:
+    """Return the observations of a source that has only completed trips, with the columns of ``TRIPS``."""
+    trips = trips.cast(TRIPS)
+    offers = pl.concat([OFFERS.to_frame(), trips], how="diagonal")
+    return Observations(trips=trips, offers=offers, currency=currency, time_zone=time_zone or "UTC", notes=notes)
+
+
+def share_columns(observations: Observations, names: Iterable[str]) -> Observations:
+    """Copy each attribute into the table that is missing it, if possible. Raises AuditError if one cannot be tested."""
+    # A tip belongs to the job, even if it was recorded only for the accepted offer.
+    offers = observations.offers.with_columns(TIP.max().over(pl.coalesce("job_id", "offer_id")))
+    candidates = observations.candidates
+
+    for name in names:
+        _check_attribute(name, [table[name] for table in (offers, candidates) if name in table])
+        if name not in offers:
+            pair = ["offer_id", "courier_id"]
+            offers = offers.join(candidates.select(*pair, name), on=pair, how="left")
+        elif name not in candidates or not candidates[name].count():
+            values = offers.select("courier_id", name).drop_nulls().unique()
+            if len(values) and values["courier_id"].is_unique().all():
+                candidates = candidates.drop(name, strict=False).join(values, on="courier_id", how="left")
+    return replace(observations, offers=offers, candidates=candidates)
+
+
+def _check_attribute(name: str, columns: Sequence[pl.Series]) -> None:
+    if name not in TESTABLE and name in (*OFFERS, *CANDIDATES, "courier", "declined_earlier"):
+        raise AuditError(f"by {name}: the models already use this column. Choose an attribute such as a group or tip")
+    if not columns:
+        raise AuditError(f"by {name}: there is no such column. Audit without it to list the unused columns")
+
+    for column in columns:
+        if not column.dtype.is_numeric() and (count := column.drop_nulls().n_unique()) > MAX_CATEGORIES:
+            raise AuditError(f"by {name}: has {count:,} categories. Merge them into at most {MAX_CATEGORIES}")
+
+
+@dataclass(frozen=True, slots=True)
+class Sample:
+    """The offers that a test uses, and the number that it has excluded for each reason."""
+
+    offers: pl.DataFrame
+    excluded: Mapping[str, int] = field(default_factory=dict)
+
+    def exclude(self, reason: str, condition: pl.Expr) -> Sample:
+        """Return the sample without the offers that meet a condition."""
+        kept = self.offers.remove(condition)
+        count = len(self.offers) - len(kept)
+        return Sample(kept, _add_counts(self.excluded, {reason: count}))
+
+    def exclude_marked(self, column: str) -> Sample:
+        """Return the sample without the offers that have a reason in this column."""
+        counts = dict(self.offers[column].drop_nulls().value_counts().sort(column).iter_rows())
+        return Sample(self.offers.filter(pl.col(column).is_null()), _add_counts(self.excluded, counts))
+
+    def exclude_unknown(self, *columns: str) -> Sample:
+        """Return the sample without the offers that have no value in one of these columns."""
+        sample = self
+        for column in columns:
+            sample = sample.exclude(f"no {column}", pl.col(column).is_null())
+        return sample
+
+    def find_shortfall(self) -> str:
+        """Return what the sample needs in order to be large enough, or an empty string."""
+        if len(self.offers) < MIN_OFFERS:
+            return f"{MIN_OFFERS} comparable offers, but has {len(self.offers)}"
+
+        couriers = self.offers["courier_id"].n_unique()
+        return f"{MIN_COURIERS} couriers, but has {couriers}" if couriers < MIN_COURIERS else ""
+
+
+def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str, int]:
+    return dict(Counter(first) + Counter(second))
+
+
+def format_counts(counts: Mapping[str, int]) -> str:
+    """Format exclusions, such as "no pay (3), hourly pay (20)"."""
+    return ", ".join(f"{reason} ({count:,})" for reason, count in counts.items())
+
+
+def format_amount(minor_units: float, currency: str) -> str:
+    """Format an amount of money. The currency may be empty."""
+    return format_money(round(minor_units), currency).strip()

@@ -1,0 +1,231 @@
+"""Present an audit as terminal tables, charts and an HTML page."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+
+import plotly.graph_objects as go
+from plotly.colors import qualitative
+from plotly.subplots import make_subplots
+from rich import box
+from rich.table import Column, Table
+from rich.text import Text
+
+from dispatcher.core.money import get_minor_units_per_unit
+from services.analysis.page import CaptionedChart, Page, Row, Section
+from services.audit.description import Description, Figures
+from services.audit.observations import format_counts
+from services.audit.results import Audit, Verdict, get_title
+from services.cli.output import print_table
+
+PAY_NOTE = "Pay is before costs and excludes tips. Waiting and driving to pickups are not counted."
+TREND_NOTE = "The pay index compares trips of similar distance, duration and time of day. It starts at 100."
+CAVEAT = (
+    'Findings are associations, not proof of a rule or of intent, and "not found" does not mean fair. Not tested:'
+    " attributes that are not listed, pay cuts for everyone, who gets the longer trips, bonuses, lockouts and"
+    " deactivations."
+)
+CAPTION = (
+    "Estimates with confidence intervals, which hold together at 95 %. Filled points are findings. To the right of"
+    " zero, couriers with the attribute, or with more of it, are better off."
+)
+MODELS = {"pay": "difference in pay for similar trips (%)", "offers": "head start (seconds of pickup time)"}
+BY_LENGTH = {
+    "pay_per_trip": "pay per trip",
+    "pay_per_km": "pay per km",
+    "pay_per_hour": "pay per hour",
+    "take_rate": "take rate",
+    "tip_share": "share of tips",
+}
+BY_PERIOD = {
+    "pay_index": "pay index",
+    "pay_per_trip": "pay per trip",
+    "km": "mean km",
+    "minutes": "mean minutes",
+    "speed_kmh": "median km/h",
+    "take_rate": "take rate",
+}
+BLUE = "#0072B2"
+MARGIN = {"l": 20, "r": 20, "t": 40, "b": 30}
+
+
+def label_audits(audits: Mapping[tuple[str, int], Audit]) -> dict[str, Audit]:
+    """Key an experiment's audits by a display name, which includes the seed if there are several."""
+    has_seeds = len({seed for _, seed in audits}) > 1
+    return {f"{label}, seed {seed}" if has_seeds else label: audits[label, seed] for label, seed in sorted(audits)}
+
+
+def print_audit(name: str, audit: Audit) -> None:
+    """Print the description of pay, followed by the findings."""
+    print(f"Audit of {name}: {_describe_input(audit)}\n")
+    print_table(Table(show_header=False, box=None), audit.description.list_facts())
+    for section in build_audit_sections(audit):
+        print(f"\n{section.title}")
+        columns = (Column(head, justify="left" if section.is_text else "right") for head in section.columns)
+        table = Table(*columns, box=box.SIMPLE, show_edge=False, pad_edge=False)
+        table.columns[0].no_wrap = not section.is_text
+        for row in section.rows:
+            table.add_row(*map(Text, row.cells), style="bold red" if row.clear else "")
+        print_table(table)
+        print(section.text)
+
+    print(*(f"Warning: {text}" for text in audit.description.warnings), *audit.notes, "", sep="\n")
+
+
+def build_audit_page(name: str, audit: Audit) -> Page:
+    """Return the one-page report of `gig audit`."""
+    found = {test: finding for test, finding in audit.findings.items() if finding.verdict is Verdict.FOUND}
+    headlines = [f"Found: {get_title(test).lower()}. {finding.summary}" for test, finding in found.items()]
+    notes = Section("Input", "", ("notes",), [Row((note,)) for note in audit.notes], is_text=True)
+    return Page(
+        title=f"Audit of {name}",
+        lead=f"{_describe_input(audit)}.",
+        facts=audit.description.list_facts(),
+        charts=[*_draw_description(audit.description), *draw_audits({"": audit})],
+        sections=[*build_audit_sections(audit), *([notes] if audit.notes else [])],
+        is_simulated=audit.is_simulated,
+        caveats=[*audit.description.warnings, *headlines],
+    )
+
+
+def _describe_input(audit: Audit) -> str:
+    completed = audit.description.overall["trips"] + sum(audit.description.excluded.values())
+    noun = "trips" if audit.offers == completed else "offers"
+    text = f"{audit.offers:,} {'simulated ' if audit.is_simulated else ''}{noun}"
+    if audit.couriers > 1:
+        text += f", {audit.couriers:,} couriers"
+    return f"{text}, {audit.start:%Y-%m-%d} to {audit.end:%Y-%m-%d} (UTC)" if audit.start else text
+
+
+# --- Tables
+
+
+def build_audit_sections(audit: Audit, suffix: str = "") -> list[Section]:
+    """Return the tables of the description and the findings. ``suffix`` is appended to their titles."""
+    description = audit.description
+    sections = []
+    for title, text, rows, columns in _list_breakdowns(description):
+        keys = ("trips", *columns)
+        cells = [Row((label, *(description.format_figure(row, key) for key in keys))) for label, row in rows.items()]
+        sections.append(Section(title + suffix, text, ("", "trips", *columns.values()), cells))
+
+    # Tests that cannot run for the same reason share a row.
+    titles = defaultdict(list)
+    for test, finding in sorted(audit.findings.items(), key=lambda item: list(Verdict).index(item[1].verdict)):
+        titles[finding.verdict, finding.summary].append(get_title(test))
+    findings = [
+        Row(("; ".join(names) if len(titles) > 1 else "All", verdict, summary), clear=verdict is Verdict.FOUND)
+        for (verdict, summary), names in titles.items()
+    ]
+    title = f"Are couriers treated differently?{suffix}"
+    return [*sections, Section(title, _describe_models(audit), ("test", "result", "details"), findings, is_text=True)]
+
+
+def _list_breakdowns(description: Description) -> list[tuple[str, str, dict[str, Figures], dict[str, str]]]:
+    """Return the title, note, labelled rows and known columns of each breakdown that the data allow."""
+    lengths = {f"{row['min_km']:.1f}–{row['max_km']:.1f} km": row for row in description.by_length}
+    periods = {row["start"]: row for row in description.trend}
+
+    breakdowns = []
+    for title, text, rows, columns in (
+        ("Pay by trip length", PAY_NOTE, lengths, BY_LENGTH),
+        (f"Pay by {description.period}", TREND_NOTE, periods, BY_PERIOD),
+    ):
+        if known := {key: head for key, head in columns.items() if any(row[key] for row in rows.values())}:
+            breakdowns.append((title, text, rows, known))
+    return breakdowns
+
+
+def _describe_models(audit: Audit) -> str:
+    sentences = []
+    for model, controls in audit.controls.items():
+        finding = audit.findings[f"{model}:rating"]
+        if controls:
+            sentences.append(
+                f"The model of {model} uses {finding.offers:,} offers, fits its attributes together, and controls"
+                f" for {', '.join(controls)}."
+            )
+        if finding.excluded:
+            sentences.append(f"Excluded from the model of {model}: {format_counts(finding.excluded)}.")
+    return " ".join([*sentences, CAVEAT])
+
+
+# --- Charts
+
+
+def _draw_description(description: Description) -> list[CaptionedChart]:
+    charts = []
+    for title, text, rows, columns in _list_breakdowns(description):
+        lines = (len(columns) + 1) // 2
+        figure = make_subplots(lines, 2, subplot_titles=list(columns.values()), vertical_spacing=0.4 / lines)
+        for index, key in enumerate(columns):
+            cell = {"row": index // 2 + 1, "col": index % 2 + 1}
+            is_money = key.startswith("pay_per_")
+            scale = get_minor_units_per_unit(description.currency) if is_money else 1
+            values = [row[key] and row[key] / scale for row in rows.values()]
+            texts = [description.format_figure(row, key) for row in rows.values()]
+
+            draw = figure.add_scatter if text == TREND_NOTE else figure.add_bar
+            draw(x=list(rows), y=values, text=texts, hoverinfo="x+text", marker_color=BLUE, **cell)
+            figure.update_yaxes(
+                title=description.currency if is_money else None,
+                tickformat=".0%" if key in ("take_rate", "tip_share") else None,
+                autorangeoptions_include=[90, 110] if key == "pay_index" else 0,
+                **cell,
+            )
+
+        figure.update_layout(height=60 + 220 * lines, showlegend=False, margin=MARGIN)
+        charts.append(CaptionedChart(title, text, figure))
+    return charts
+
+
+def draw_audits(audits: Mapping[str, Audit]) -> list[CaptionedChart]:
+    """Draw the estimates of labelled audits and the distribution of pay across couriers, if there are any."""
+    intervals = make_subplots(1, 2, horizontal_spacing=0.24)
+    couriers = go.Figure()
+    for index, (label, audit) in enumerate(audits.items()):
+        style = {"name": label, "legendgroup": label, "marker_color": qualitative.D3[index % len(qualitative.D3)]}
+        for column, (model, axis) in enumerate(MODELS.items(), 1):
+            if audit.controls[model]:
+                trace = _draw_intervals(audit, [test for test in audit.findings if test.startswith(model)])
+                intervals.add_trace(trace.update(offsetgroup=label, showlegend=column == 1, **style), 1, column)
+                intervals.update_xaxes(title=axis, zeroline=True, col=column)
+        if audit.courier_pay:
+            couriers.add_histogram(x=audit.courier_pay, xbins_size=1, **style)
+
+    rows = max((len(trace.y) for trace in intervals.data), default=0)
+    common = {"showlegend": len(audits) > 1, "legend": {"orientation": "h", "y": 1, "yanchor": "bottom"}}
+    intervals.update_layout(height=100 + rows * (16 + 18 * len(audits)), scattermode="group", margin=MARGIN, **common)
+    intervals.update_yaxes(autorange="reversed", ticks="", showline=False)
+    couriers.update_layout(height=260, bargap=0.1, yaxis_title="couriers", margin=MARGIN, **common)
+    couriers.update_xaxes(title="pay for similar trips, compared with the average courier (%)")
+    couriers.update_xaxes(autorangeoptions_include=[-10, 10])
+
+    spread = "Chance alone causes some spread, which the test for personalised pay allows for."
+    charts = CaptionedChart("Audit", CAPTION, intervals), CaptionedChart("Pay across couriers", spread, couriers)
+    return [chart for chart in charts if chart.figure.data]
+
+
+def _draw_intervals(audit: Audit, tests: Sequence[str]) -> go.Scatter:
+    findings = [audit.findings[test] for test in tests]
+    effects = [finding.effect or 0 for finding in findings]
+    return go.Scatter(
+        x=effects,
+        y=list(map(get_title, tests)),
+        orientation="h",
+        mode="markers+text",
+        error_x={
+            "array": [(finding.high or 0) - effect for finding, effect in zip(findings, effects, strict=True)],
+            "arrayminus": [effect - (finding.low or 0) for finding, effect in zip(findings, effects, strict=True)],
+            "width": 0,
+        },
+        marker_symbol=["circle" if finding.verdict is Verdict.FOUND else "circle-open" for finding in findings],
+        marker_size=[0 if finding.effect is None else 11 for finding in findings],
+        marker_opacity=1,
+        text=[f" {finding.verdict}, no estimate" if finding.effect is None else "" for finding in findings],
+        textposition="middle right",
+        cliponaxis=False,
+        hovertext=[finding.verdict.value for finding in findings],
+        hoverinfo="x+text",
+    )

@@ -1,0 +1,166 @@
+"""Turn the models' estimates into verdicts, with a correction for multiple comparisons."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from datetime import datetime
+from enum import StrEnum
+from typing import Any, Protocol
+
+from geo.units import Floats
+from services.audit.attributes import Comparison, Design
+from services.audit.description import Description
+from services.audit.observations import Sample
+from services.audit.statistics import Estimate
+from services.metrics.audit_tests import AUDIT_TESTS
+
+
+class Verdict(StrEnum):
+    """The outcome of a test."""
+
+    FOUND = "found"
+    NOT_FOUND = "not found"
+    TOO_LITTLE_DATA = "too little data"
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """The result of testing one attribute. It shows an association, not its cause.
+
+    Attributes:
+        verdict: "found", "not found" or "too little data".
+        summary: The effect, its bounds or the missing data, in words.
+        effect: A difference in pay in percent, or a head start in seconds of pickup time. It is positive if the higher
+            value, or the category that the summary starts with, is better off. None if there is no estimate.
+        low, high: Its confidence interval. All intervals of an audit hold together with 95 % confidence.
+        offers: The number of offers used.
+        excluded: The number of other offers, by the reason for excluding them.
+    """
+
+    verdict: Verdict
+    summary: str
+    effect: float | None = None
+    low: float | None = None
+    high: float | None = None
+    offers: int = 0
+    excluded: Mapping[str, int] = field(default_factory=dict)
+
+
+def get_title(test: str) -> str:
+    """Return the heading for a test's name, such as "Pay by group" for "pay:group"."""
+    model, _, attribute = test.removesuffix("_minor_units").partition(":")
+    return next((tile.title for tile in AUDIT_TESTS if tile.name == test), f"{model.capitalize()} by {attribute}")
+
+
+def judge(estimate: Estimate, sentence: str, unit: str, negligible: float, target: float) -> Finding:
+    """Return the finding for an estimate, which ``sentence`` describes.
+
+    An effect is found if the whole interval is beyond ``negligible``, and not found if it is within ``target``.
+    """
+    if max(estimate.low, -estimate.high) > negligible:
+        return Finding(Verdict.FOUND, sentence, *estimate)
+
+    largest = max(-estimate.low, estimate.high)
+    if largest < target:
+        return Finding(Verdict.NOT_FOUND, f"Any difference is at most {largest:.1f} {unit}.", *estimate)
+
+    summary = f"Needs more offers: the difference could be from {estimate.low:.1f} to {estimate.high:.1f} {unit}."
+    return Finding(Verdict.TOO_LITTLE_DATA, summary, *estimate)
+
+
+def report_missing(missing: str) -> Finding:
+    """Return the finding of a test that cannot run. ``missing`` completes the sentence "The test needs …"."""
+    return Finding(Verdict.TOO_LITTLE_DATA, f"Needs {missing}.")
+
+
+def count_offers(finding: Finding, sample: Sample) -> Finding:
+    """Return the finding with the numbers of used and excluded offers."""
+    return replace(finding, offers=len(sample.offers), excluded=sample.excluded)
+
+
+class Model(Protocol):
+    """A fitted model. See ``Design.find_twin`` for ``gram``."""
+
+    design: Design
+    gram: Floats
+
+    def compare(self, name: str, pair: Comparison, tail: float) -> Finding:
+        """Test one comparison of an attribute. ``tail`` is the error probability at each end of the interval."""
+        ...
+
+
+def judge_attribute(model: Model, name: str, tail: float) -> Finding:
+    """Return the clearest difference within an attribute or, if there is none, the least conclusive comparison.
+
+    The attribute's comparisons share its error probability ``tail``.
+    """
+    design = model.design
+    pairs = design.comparisons[name]
+    required: list[Finding] = []
+    optional: list[Finding] = []
+    for pair in pairs:
+        if twin := design.find_twin(name, pair, model.gram):
+            summary = f"In these data, {name} cannot be told apart from {twin}. Remove one of them, and audit again."
+            finding = Finding(Verdict.TOO_LITTLE_DATA, summary)
+        else:
+            finding = model.compare(name, pair, tail / len(pairs))
+        (required if pair.is_required else optional).append(finding)
+
+    if found := _rank_found(required) or _rank_found(optional):
+        result = replace(found[0], summary=" ".join(finding.summary for finding in found))
+    elif required:
+        result = max(required, key=lambda finding: max(_get_bounds(finding)))
+    else:
+        return report_missing(f"more offers to couriers who differ in {name}")
+
+    if design.untested[name]:
+        return replace(result, summary=f"{result.summary} Too few to test: {', '.join(design.untested[name])}.")
+    return result
+
+
+def _rank_found(findings: Sequence[Finding]) -> list[Finding]:
+    found = [finding for finding in findings if finding.verdict is Verdict.FOUND]
+    found.sort(key=lambda finding: min(_get_bounds(finding)), reverse=True)
+    return [replace(finding, summary=finding.summary[0].upper() + finding.summary[1:]) for finding in found]
+
+
+def _get_bounds(finding: Finding) -> list[float]:
+    return [float("inf") if bound is None else abs(bound) for bound in (finding.low, finding.high)]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Audit:
+    """The results of an audit. ``print`` shows the description of pay and one line per test.
+
+    Attributes:
+        description: What completed trips paid. It has no verdict.
+        findings: The ``Finding`` of each test, by "pay:ATTRIBUTE" or "offers:ATTRIBUTE".
+        courier_pay: Each courier's pay for similar trips, in percent above the average, ascending.
+        controls: The columns that each model controlled for, by "pay" or "offers". Empty if it could not be fitted.
+        notes: The rows and columns of the input that were skipped, and the assumptions made when reading it.
+        offers, couriers: The size of the input, before exclusions.
+        start, end: The times of the first and last offer, or None if they are unknown.
+        is_simulated: Whether the input is known to come from a replay or a demo.
+    """
+
+    description: Description
+    findings: Mapping[str, Finding]
+    courier_pay: Sequence[float]
+    controls: Mapping[str, Sequence[str]]
+    notes: Sequence[str]
+    offers: int
+    couriers: int
+    start: datetime | None
+    end: datetime | None
+    is_simulated: bool
+
+    def as_data(self) -> dict[str, Any]:
+        """Return the results as `gig audit --json` prints them."""
+        times = {"start": self.start and self.start.isoformat(), "end": self.end and self.end.isoformat()}
+        return asdict(self) | times
+
+    def __str__(self) -> str:
+        facts = [f"{label}: {text}" for label, text in self.description.list_facts()]
+        tests = [f"{get_title(name)}: {finding.verdict}. {finding.summary}" for name, finding in self.findings.items()]
+        return "\n".join([*facts, *self.description.warnings, *tests, *self.notes])

@@ -1,0 +1,221 @@
+"""Convert a user's tables of trips, offers and candidates into observations, skipping and counting invalid rows."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from datetime import UTC, datetime
+from typing import Annotated, Literal
+from zoneinfo import ZoneInfo
+
+import polars as pl
+from pydantic import BaseModel, ConfigDict, Field
+
+from dispatcher.core.money import get_minor_units_per_unit
+from services.audit.observations import (
+    BUNDLED,
+    CANDIDATES,
+    FARE,
+    OFFERS,
+    OUTCOMES,
+    PAY,
+    TIME,
+    TIP,
+    TRIPS,
+    AuditError,
+    Observations,
+)
+from services.backoffice.spreadsheets.local_times import parse_time
+
+# Columns in major units, such as 12.50, and in the units that the user states.
+AMOUNTS = ("pay", "fare", "tip", "pay_with_tip", "commission")
+OFFER_INPUTS = {**OFFERS, **dict.fromkeys((*AMOUNTS, "distance", "duration"), pl.Float64())}
+METRES = {"m": 1, "km": 1000, "mi": 1609.344}
+SECONDS = {"s": 1, "min": 60, "h": 3600}
+REQUIRED_CANDIDATE_COLUMNS = ("offer_id", "courier_id", "pickup_s")
+SIGNED_COLUMNS = ("pickup_latitude", "pickup_longitude", "income_gap", "shift_time_s", "extra_trip_s", "commission")
+MAX_VALUE = 1e9
+BLANKS = ["", "NaN", "nan", "NA", "N/A", "n/a", "NULL", "null"]
+
+
+class Units(BaseModel):
+    """The units of a table. Times that specify no offset are in ``time_zone``."""
+
+    model_config = ConfigDict(extra="forbid", frozen=True)
+
+    currency: Annotated[str, Field(pattern="^[A-Z]{3}$")] = ""
+    time_zone: ZoneInfo = ZoneInfo("UTC")
+    time_format: str | None = None
+    distance_unit: Literal["m", "km", "mi"] | None = None
+    duration_unit: Literal["s", "min", "h"] | None = None
+
+
+def has_pay(columns: Collection[str]) -> bool:
+    """Return whether the pay follows from these columns."""
+    has_fare = "fare" in columns or "fare_minor_units" in columns
+    return bool({"pay", "pay_minor_units", "pay_with_tip"} & {*columns}) or (has_fare and "commission" in columns)
+
+
+def observe_tables(
+    offer_table: pl.DataFrame, candidate_table: pl.DataFrame | None, units: Units, by: Collection[str]
+) -> Observations:
+    """Parse the tables, keeping the extra columns ``by``. Raises AuditError if a whole column is missing or invalid."""
+    if not has_pay(offer_table.columns):
+        raise AuditError(
+            f'no column is named "pay"; found: {", ".join(offer_table.columns)}. Map your column names and units in a'
+            " layout file, and pass it with --layout. docs/guides/audit.md has an example"
+        )
+
+    notes: list[str] = []
+    rows = _parse_offers(_Parser(offer_table, "offers", units, notes), by)
+    trips = rows.filter(pl.col("outcome").fill_null("accepted") == "accepted").select(TRIPS.names())
+    bundled = pl.when(pl.col("offer_id").is_duplicated()).then(pl.lit(BUNDLED))
+    offers = rows.with_columns(excluded=pl.coalesce("excluded", bundled))
+    offers = offers.unique("offer_id", keep="first", maintain_order=True)
+
+    candidates = CANDIDATES.to_frame()
+    if candidate_table is not None:
+        if "offer_id" not in offer_table:
+            raise AuditError("offers: the column offer_id is required with a table of candidates")
+        candidates = _parse_candidates(_Parser(candidate_table, "candidates", units, notes), offers, by)
+
+    return Observations(
+        trips=trips,
+        offers=offers,
+        candidates=candidates,
+        has_all_offers=bool(offers["outcome"].is_in(["declined", "timed_out"]).any()),
+        currency=units.currency,
+        time_zone=units.time_zone.key,
+        notes=notes,
+    )
+
+
+def _parse_offers(parser: _Parser, by: Collection[str]) -> pl.DataFrame:
+    units = parser.units
+    for name, unit, choices in (("distance", units.distance_unit, METRES), ("duration", units.duration_unit, SECONDS)):
+        if name in parser.table and unit is None:
+            raise AuditError(f"{name}: set {name}_unit in a layout file (--layout), to one of {', '.join(choices)}")
+
+    parser.parse_columns(OFFER_INPUTS, by)
+    minor = {name: (pl.col(name) * get_minor_units_per_unit(units.currency)).round() for name in AMOUNTS}
+    table = parser.table.with_columns(
+        pl.col("offer_id").fill_null(pl.format("row {}", pl.int_range(1, pl.len() + 1))),
+        pl.col("outcome").str.to_lowercase().replace({"completed": "accepted", "canceled": "cancelled"}),
+        pl.coalesce("trip_distance_metres", pl.col("distance") * METRES[units.distance_unit or "m"]),
+        pl.coalesce("trip_duration_s", pl.col("duration") * SECONDS[units.duration_unit or "s"]),
+        pl.coalesce(FARE, minor["fare"]),
+        pl.coalesce(TIP, minor["tip"]),
+    )
+    pay = pl.coalesce(PAY, minor["pay"], minor["pay_with_tip"] - TIP, FARE - minor["commission"], minor["pay_with_tip"])
+    if table.select((pay == minor["pay_with_tip"]).all(ignore_nulls=False) & TIP.is_null().all()).item():
+        parser.notes.append("Pay includes tips, because no column separates them.")
+        parser.table = table.with_columns(pay)
+    else:
+        parser.table = table.with_columns(pay, pl.coalesce(TIP, minor["pay_with_tip"] - pay))
+
+    parser.skip("outcome", ~pl.col("outcome").is_in(OUTCOMES), f"must be completed or one of {', '.join(OUTCOMES)}")
+    parser.skip("answer_time", pl.col("answer_time") < pl.col("make_time"), "must not be before make_time")
+    parser.skip("pay_with_tip", TIP < -1, "must not be less than the pay")
+    parser.skip("offer_id", pl.col("courier_id").n_unique().over("offer_id") > 1, "must belong to only one courier")
+    parser.skip("offer_id", ~pl.struct(OFFERS.names()).is_first_distinct(), "must not repeat an identical row")
+    return parser.finish().drop(OFFER_INPUTS.keys() - OFFERS.keys())
+
+
+def _parse_candidates(parser: _Parser, offers: pl.DataFrame, by: Collection[str]) -> pl.DataFrame:
+    if absent := [name for name in REQUIRED_CANDIDATE_COLUMNS if name not in parser.table]:
+        raise AuditError(f"candidates: missing columns: {', '.join(absent)}. See docs/guides/audit.md")
+
+    parser.parse_columns(CANDIDATES, by)
+    for name in REQUIRED_CANDIDATE_COLUMNS:
+        parser.skip(name, pl.col(name).is_null(), "must not be empty")
+    parser.skip("courier_id", ~pl.struct("offer_id", "courier_id").is_first_distinct(), "must occur once per offer")
+
+    recipient = pl.col("offer_id").replace_strict(offers["offer_id"], offers["courier_id"], default=None)
+    has_recipient = ((pl.col("courier_id") == recipient) & parser.is_valid).alias("has_recipient")
+    marked = parser.table.select("offer_id", has_recipient)
+    is_absent = marked.select(~pl.col("has_recipient").any(ignore_nulls=False).over("offer_id")).to_series()
+    parser.skip("offer_id", is_absent, "must have a row for the courier who received the offer")
+    return parser.finish()
+
+
+class _Parser:
+    """Parses one table, and adds a note for each kind of invalid row."""
+
+    def __init__(self, table: pl.DataFrame, label: str, units: Units, notes: list[str]) -> None:
+        self.table = table
+        self.units = units
+        self.notes = notes
+        self.is_valid = pl.repeat(True, len(table), eager=True)
+        self._label = label
+
+    def parse_columns(self, schema: Mapping[str, pl.DataType], by: Collection[str]) -> None:
+        """Replace the table by one with all columns of the schema, and those of ``by`` that it has."""
+        extras = [name for name in self.table.columns if name not in schema]
+        if unused := [name for name in extras if name not in by]:
+            self.notes.append(f"Columns of {self._label} that were not used: {', '.join(unused)}.")
+
+        columns = [self._parse_column(name, kind) for name, kind in schema.items()]
+        self.table = pl.DataFrame([*columns, *(self._parse_extra(name) for name in extras if name in by)])
+
+    def skip(self, column: str, condition: pl.Expr | pl.Series, rule: str) -> None:
+        """Skip the rows that meet a condition. If most do, the column is misread, so raise AuditError instead."""
+        is_invalid = self.table.select(condition).to_series().fill_null(value=False) & self.is_valid
+        rows = is_invalid.arg_true()
+        if not len(rows):
+            return
+
+        value = self.table[column][rows[0]]
+        problem = f"{column} {rule} (row {rows[0] + 1} has {'nothing' if value is None else repr(str(value)[:60])})"
+        if len(rows) > len(self.table) / 2:
+            raise AuditError(f"{self._label}: most rows are invalid: {problem}")
+        self.notes.append(f"Skipped {len(rows):,} of {len(self.table):,} rows of {self._label}: {problem}.")
+        self.is_valid &= ~is_invalid
+
+    def finish(self) -> pl.DataFrame:
+        """Return the valid rows."""
+        return self.table.filter(self.is_valid)
+
+    def _read_text(self, name: str) -> pl.Series:
+        try:
+            return self.table[name].cast(pl.String).str.strip_chars().replace(BLANKS, None)
+        except pl.exceptions.PolarsError:
+            raise AuditError(f"{self._label}: {name} has the unsupported type {self.table[name].dtype}") from None
+
+    def _parse_column(self, name: str, kind: pl.DataType) -> pl.Series:
+        if name not in self.table:
+            return pl.repeat(None, len(self.table), dtype=kind, eager=True).alias(name)
+
+        text = self._read_text(name)
+        if kind == pl.String:
+            return text
+        if kind == TIME:
+            times = text.map_elements(self._parse_time, TIME)
+            rule = "must be like 2026-03-04 or 2026-03-04T18:30:00Z, or match the layout's time_format"
+            self.skip(name, text.is_not_null() & times.is_null(), rule)
+            return times
+
+        numbers = text.cast(pl.Float64, strict=False)
+        lowest = -MAX_VALUE if name in SIGNED_COLUMNS else 0
+        is_in_range = numbers.is_between(lowest, MAX_VALUE).fill_null(value=False)
+        self.skip(name, text.is_not_null() & ~is_in_range, f"must be a number from {lowest:,.0f} to {MAX_VALUE:,.0f}")
+        if name.endswith("_minor_units"):
+            self.skip(name, (numbers - numbers.round()).abs() > 1e-6, "must be whole, such as 1250 for $12.50")
+        return numbers
+
+    def _parse_extra(self, name: str) -> pl.Series:
+        """Return a column as booleans, as numbers if nearly all values are numbers, or else as categories."""
+        text = self._read_text(name)
+        if text.str.to_lowercase().is_in(["true", "false"]).all():
+            return text.str.to_lowercase() == "true"
+
+        numbers = text.cast(pl.Float64, strict=False)
+        is_other = text.is_not_null() & ~numbers.is_finite().fill_null(value=False)
+        if is_other.sum() > 0.02 * text.count():
+            return text
+        self.skip(name, is_other, "must be a number, like the rest of its column")
+        return numbers
+
+    def _parse_time(self, text: str) -> datetime | None:
+        time = parse_time(text, self.units.time_format, self.units.time_zone)
+        if time is None or not 1971 <= time.year < 2200:  # exports write the year 1 or 1970 for "never"
+            return None
+        return time.replace(tzinfo=time.tzinfo or self.units.time_zone).astimezone(UTC)
