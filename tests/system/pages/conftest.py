@@ -85,16 +85,21 @@ class Seen:
     requested_urls: list[str]
 
 
+async def block_large_libraries(page: Page) -> CDPSession:
+    """Keep a page from drawing maps and charts, and return the DevTools session that blocks them."""
+    # Unlike a route of Playwright, this leaves the browser's cache on.
+    devtools = await page.context.new_cdp_session(page)
+    await devtools.send("Network.enable")
+    await devtools.send("Network.setBlockedURLs", {"urls": LARGE_LIBRARIES})
+    return devtools
+
+
 @pytest.fixture(scope="package")
 async def tab(browser: Browser) -> AsyncIterator[tuple[Page, CDPSession]]:
     """Share one page, which compiles the scripts only once. It cannot load the large libraries."""
     async with await browser.new_context(viewport=VIEWPORT) as context:
         page = await context.new_page()
-        # Unlike a route of Playwright, this leaves the browser's cache on.
-        devtools = await context.new_cdp_session(page)
-        await devtools.send("Network.enable")
-        await devtools.send("Network.setBlockedURLs", {"urls": LARGE_LIBRARIES})
-        yield page, devtools
+        yield page, await block_large_libraries(page)
 
 
 @pytest.fixture

@@ -12,6 +12,7 @@ from gig.client import AsyncOperatorClient
 from gig.v1.operations_service_pb2 import ListOpenAccountsRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
 from tests.support.browser import check_accessible, open_signed_out
+from tests.system.pages.conftest import block_large_libraries
 from tests.system.pages.desk import POLICY, act, confirm, running_desk
 
 HERE = (20.0, 30.0)
@@ -25,6 +26,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         await browser.new_context() as context,
     ):
         page = await context.new_page()
+        await block_large_libraries(page)
         bo = await desk.courier("bo", HERE)
         await olu.call(SetProfileRequest(person_id="bakery", display_name="Boulangerie"))
 
@@ -87,6 +89,7 @@ async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser:
         await browser.new_context() as context,
     ):
         page = await context.new_page()
+        await block_large_libraries(page)
         bo = await desk.courier("bo", HERE)
         job = await desk.job("bakery", HERE, collect_minor_units=3500)
         offer = await bo.offer()

@@ -6,6 +6,7 @@ import asyncpg
 from playwright.async_api import Browser, expect
 
 from tests.support.browser import check_accessible
+from tests.system.pages.conftest import block_large_libraries
 from tests.system.pages.desk import POLICY, job_row, running_desk
 from tests.system.pages.phone import phone_with
 
@@ -16,7 +17,9 @@ async def test_a_shift_with_a_break_is_corrected_and_contested(browser: Browser)
         phone_with(browser, f"{desk.url}/courier#token={desk.process.wallet.token('courier', 'bo')}", (20, 30)) as bo,
         await browser.new_context() as context,
     ):
-        await desk.open(page := await context.new_page())
+        page = await context.new_page()
+        await block_large_libraries(page)
+        await desk.open(page)
         await bo.go_online()
         await expect(bo.page.get_by_role("button", name="Take a break")).to_be_in_viewport(ratio=1)
         await bo.tap(bo.page.get_by_role("button", name="Take a break"))
@@ -64,7 +67,9 @@ async def test_a_shift_without_a_network_ends_with_a_parcel_that_the_next_one_de
         phone_with(browser, f"{desk.url}/courier#token={desk.process.wallet.token('courier', 'bo')}", (20, 30)) as bo,
         await browser.new_context() as context,
     ):
-        await desk.open(page := await context.new_page())
+        page = await context.new_page()
+        await block_large_libraries(page)
+        await desk.open(page)
         await bo.go_online()
         job = await desk.job("shop", (20, 30), kind="JOB_KIND_DELIVERY", collect_minor_units=700)
         await bo.tap(bo.page.get_by_role("button", name="Confirm", exact=True))
