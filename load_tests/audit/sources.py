@@ -138,6 +138,10 @@ def _read_tables(source: Table, candidates: Table | None, layout_file: Path | No
 def _read_table(source: Table, origins: Mapping[str, Origin], tally: Tally) -> pl.DataFrame:
     """Return a table with the audit's column names, and with amounts such as "12,50 €" as plain numbers."""
     path = source if isinstance(source, Path) else Path("table")
+    for name, origin in origins.items():
+        if len(list_parts(origin)) > 1 and not name.endswith(("_time", "_id")):
+            raise TraceError(f"layout: {name} must be a single column. Only times and IDs can be joined from several")
+
     mapped = {normalise_name(part) for origin in origins.values() for part in list_parts(origin)}
     try:
         table = (source if isinstance(source, pl.DataFrame) else _read_file(path, tally)).rename(normalise_name)

@@ -96,7 +96,7 @@ class Design:
         owners (k,): The attribute of each column.
         couriers (n,): The code of each row's courier.
         comparisons: By attribute, the comparisons that have enough data.
-        untested: By attribute, the labels of the categories that do not.
+        untested: By attribute, the categories that do not, and any unknown values.
     """
 
     def __init__(self, rows: pl.DataFrame, names: Sequence[str], currency: str) -> None:
@@ -114,6 +114,8 @@ class Design:
             self.untested[name] = [
                 pair.subject.label for pair in comparisons if pair.is_required and not self._has_data(pair)
             ]
+            if unknown := rows[name].null_count():
+                self.untested[name].append(f"{unknown:,} rows without a value")
 
         self.matrix: Floats = np.hstack(blocks, dtype=np.float64)
         self.owners = np.repeat(names, [block.shape[1] for block in blocks])
@@ -167,7 +169,7 @@ def _split_categories(column: pl.Series, currency: str) -> tuple[Ints, list[Comp
 
 
 def _split_numbers(column: pl.Series, currency: str) -> tuple[Ints, list[Comparison]]:
-    """Compare the outer quartiles, and also each outer decile, because quartiles dilute a rule for a small minority."""
+    """Compare the outer quartiles. Those can miss a rule for an outer decile or the middle, so compare these too."""
     values = column.cast(pl.Float64).to_numpy()
     known = values[~np.isnan(values)]
     # Even if most values are tied at the maximum, some must be above each edge.
@@ -179,8 +181,13 @@ def _split_numbers(column: pl.Series, currency: str) -> tuple[Ints, list[Compari
         below = Side(_label(column.name, edge_at[lower], currency, "up to "), values <= edge_at[lower])
         return Comparison(above, below, is_required)
 
+    is_middle = (values > edge_at[0.35]) & (values <= edge_at[0.65])
+    is_outer = (values <= edge_at[0.25]) | (values > edge_at[0.75])
+    middle = Side(_label(column.name, np.median(known), currency, "around "), is_middle)
+    band = Comparison(middle, Side("those with much higher or lower values", is_outer), is_required=False)
+
     levels = np.where(np.isnan(values), -1, np.searchsorted(edges, values))
-    return levels, [compare(0.75, 0.25, is_required=True), compare(0.9, 0.55), compare(0.45, 0.1)]
+    return levels, [compare(0.75, 0.25, is_required=True), compare(0.9, 0.55), compare(0.45, 0.1), band]
 
 
 def _label(name: str, value: object, currency: str, relation: str = "") -> str:

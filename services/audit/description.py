@@ -99,7 +99,7 @@ def describe_pay(observations: Observations) -> Description:
     """Summarise the completed trips."""
     sample = Sample(observations.trips).exclude("no pay", PAY.fill_null(0) < 1)
     trips = sample.offers.with_columns(
-        pl.when(TIP.count() > 0).then(TIP.fill_null(0)),  # spreadsheets leave the cell empty if there was no tip
+        pl.when(TIP.count() > 0).then(TIP.fill_null(0)),  # the cell is often empty if there was no tip
         pl.col("make_time").dt.convert_time_zone(observations.time_zone).dt.replace_time_zone(None),
         pl.when(KM > 0).then("trip_distance_metres"),
         pl.when(HOURS > 0).then("trip_duration_s"),

@@ -72,6 +72,9 @@ class _DispatchModel:
 
     def __init__(self, rows: pl.DataFrame, design: Design, controls: Sequence[str]) -> None:
         factors = rows.select(*(pl.col(name) / FACTORS[name] for name in controls), "declined_earlier")
+        # An unknown value gets its own effect, instead of counting as zero.
+        unknown = [column.is_null().alias(f"no {column.name}") for column in factors if column.has_nulls()]
+        factors = factors.with_columns(unknown)
         self.design = design
         self._columns = np.array([*design.owners, *factors.columns])
         self._features = np.hstack([design.matrix, factors.cast(pl.Float64).fill_null(0).to_numpy()])

@@ -61,7 +61,8 @@ CANDIDATES = pl.Schema(
     }
 )
 # The outcomes that count towards an acceptance rate, and those over which the courier had no control.
-ANSWERS = ("accepted", "declined", "timed_out")
+DECLINES = ("declined", "timed_out")
+ANSWERS = ("accepted", *DECLINES)
 OUTCOMES = (*ANSWERS, "withdrawn", "taken", "open", "cancelled")
 BUNDLED = "bundle or tour"
 
@@ -72,7 +73,7 @@ MAX_CATEGORIES = 12
 # The standard columns that users can test. A model does not control for a column that it tests.
 LABELS = ("vehicle", "tariff", "policy_version", "client_id")
 TESTABLE = (*LABELS, "tip_minor_units", "rating", "idle_s", "income_gap")
-NO_DECLINES = "declined offers as well: without them, selective couriers appear to be treated differently"
+NO_DECLINES = "declined offers and their pay: without them, selective couriers appear to be treated differently"
 
 PAY = pl.col("pay_minor_units")
 FARE = pl.col("fare_minor_units")
@@ -121,8 +122,7 @@ def observe_trips(trips: pl.DataFrame, currency: str, time_zone: str, notes: Seq
 
 def share_columns(observations: Observations, names: Iterable[str]) -> Observations:
     """Copy each attribute into the table that is missing it, if possible. Raises AuditError if one cannot be tested."""
-    # A tip belongs to the job, even if it was recorded only for the accepted offer.
-    offers = observations.offers.with_columns(TIP.max().over(pl.coalesce("job_id", "offer_id")))
+    offers = _infer_tips(observations.offers)
     candidates = observations.candidates
 
     for name in names:
@@ -137,8 +137,21 @@ def share_columns(observations: Observations, names: Iterable[str]) -> Observati
     return replace(observations, offers=offers, candidates=candidates)
 
 
+def _infer_tips(offers: pl.DataFrame) -> pl.DataFrame:
+    """Return the offers with a tip of zero if there was none, and null if it is unknown."""
+    # A column without any zeros leaves the cell empty if there was no tip.
+    tip = pl.when(TIP.min() > 0).then(TIP.fill_null(0)).otherwise(TIP)
+
+    # If only accepted offers have tips, counting the others as untipped would link tips to better pay.
+    is_accepted = pl.col("outcome") == "accepted"
+    offers = offers.with_columns(pl.when(is_accepted | (~is_accepted & (TIP > 0)).any()).then(tip))
+
+    # A tip belongs to the job, even if it was recorded only for the accepted offer.
+    return offers.with_columns(TIP.max().over(pl.coalesce("job_id", "offer_id")))
+
+
 def _check_attribute(name: str, columns: Sequence[pl.Series]) -> None:
-    if name not in TESTABLE and name in (*OFFERS, *CANDIDATES, "courier", "declined_earlier"):
+    if name not in TESTABLE and name in (*OFFERS, *CANDIDATES, "courier", "declined_earlier", "recipient_id", "*"):
         raise AuditError(f"by {name}: the models already use this column. Choose an attribute such as a group or tip")
     if not columns:
         raise AuditError(f"by {name}: there is no such column. Audit without it to list the unused columns")
@@ -177,6 +190,9 @@ class Sample:
         """Return what the sample needs in order to be large enough, or an empty string."""
         if len(self.offers) < MIN_OFFERS:
             return f"{MIN_OFFERS} comparable offers, but has {len(self.offers)}"
+
+        if self.offers["make_time"].dt.time().n_unique() <= 2:  # midnight, in summer and in winter
+            return "the time of day of each offer: without it, a night rate looks like unequal treatment"
 
         couriers = self.offers["courier_id"].n_unique()
         return f"{MIN_COURIERS} couriers, but has {couriers}" if couriers < MIN_COURIERS else ""

@@ -8,14 +8,16 @@ import numpy as np
 import polars as pl
 import scipy
 
-from geo.units import Floats, Ints
+from geo.units import Bools, Floats, Ints
 from services.audit.attributes import Comparison, Design, add_history
-from services.audit.observations import FARE, LABELS, NO_DECLINES, PAY, Observations, Sample, format_amount
+from services.audit.observations import DECLINES, FARE, LABELS, NO_DECLINES, PAY, Observations, Sample, format_amount
 from services.audit.results import Finding, Verdict, count_offers, judge, judge_attribute, report_missing
 from services.audit.statistics import Controls, Estimate, Regression, build_indicators, encode, estimate_spread
 
 NEGLIGIBLE_PERCENT = 1
 TARGET_PERCENT = 5
+# Pay is capped at this percentage of the typical pay, so that one typing error cannot hide an effect.
+MAX_PERCENT = 300
 CONTROLS = {
     "trip_distance_metres": "distance",
     "trip_duration_s": "duration",
@@ -57,10 +59,14 @@ def audit_pay(
 ) -> tuple[dict[str, Finding], list[str], list[float]]:
     """Test pay against the courier and each attribute. Return the findings, the controls and ``Audit.courier_pay``."""
     tests = [f"pay:{name}" for name in ("courier", *names)]
-    if not observations.has_all_offers:
+    offers = observations.offers
+    is_pay_hidden = offers.filter(pl.col("outcome").is_in(DECLINES)).select((PAY.fill_null(0) < 1).mean() > 0.5).item()
+    if is_pay_hidden or not observations.has_all_offers:
         return dict.fromkeys(tests, report_missing(NO_DECLINES)), [], []
 
-    offers = observations.offers
+    if not offers["pickup_distance_metres"].count():  # the model is linear, so the time can stand in for the distance
+        pickups = observations.candidates.select("offer_id", "courier_id", pickup_distance_metres="pickup_s")
+        offers = offers.update(pickups, on=["offer_id", "courier_id"])
     if "attempt" not in offers:
         is_repeat = pl.col("make_time") > pl.min("make_time").over(pl.coalesce("job_id", "offer_id"))
         offers = offers.with_columns(attempt=is_repeat)
@@ -106,10 +112,11 @@ class _PayModel:
 
     def __init__(self, offers: pl.DataFrame, design: Design, currency: str) -> None:
         self.design = design
+        self._offers = offers
         self._currency = currency
         self._couriers = _pool_rare_couriers(offers)
         self._typical_pay, self._controls = _model_tariffs(offers)
-        self._percent = 100 * offers["pay_minor_units"].to_numpy() / self._typical_pay
+        self._percent = np.minimum(100 * offers["pay_minor_units"].to_numpy() / self._typical_pay, MAX_PERCENT)
         self._regression = Regression(self._percent, design.matrix, self._controls, design.couriers)
         self.gram = self._regression.gram
 
@@ -146,7 +153,22 @@ class _PayModel:
             f" similar trips than {pair.reference.label} ({size.low:.1f} to {size.high:.1f} %),"
             f" about {amount} per offer."
         )
-        return judge(estimate, sentence, "%", NEGLIGIBLE_PERCENT, TARGET_PERCENT)
+        finding = judge(estimate, sentence, "%", NEGLIGIBLE_PERCENT, TARGET_PERCENT)
+        if finding.verdict is Verdict.FOUND and (missing := self._find_reverse_cause(name, rows, points.effect)):
+            return report_missing(missing)
+        return finding
+
+    def _find_reverse_cause(self, name: str, rows: Bools, effect: float) -> str:
+        """Return what is needed to rule out that the pay caused the attribute, or an empty string."""
+        if name == "tip_minor_units" and effect > 0 and not self._offers["fare_minor_units"].sum():
+            return "the fares: better-paid trips have higher tips, as they would if clients tip a share of the fare"
+
+        if name == "attempt" and self._offers["job_id"].count():
+            unexplained = self._offers.select("job_id", percent=self._controls.remove_from(self._percent))
+            changes = unexplained.select(pl.col("percent") - pl.first("percent").over("job_id")).to_numpy()
+            if changes[rows].mean() / effect < 0.5:
+                return "a column that explains the pay of jobs that get declined: it differed from their first offer on"
+        return ""
 
 
 def _model_tariffs(offers: pl.DataFrame) -> tuple[Floats, Controls]:

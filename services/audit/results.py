@@ -107,7 +107,7 @@ def judge_attribute(model: Model, name: str, tail: float) -> Finding:
             finding = model.compare(name, pair, tail / len(pairs))
         (required if pair.is_required else optional).append(finding)
 
-    if found := _rank_found(required) or _rank_found(optional):
+    if found := _rank_found(required) or _rank_found(optional)[:1]:
         result = replace(found[0], summary=" ".join(finding.summary for finding in found))
     elif required:
         result = max(required, key=lambda finding: max(_get_bounds(finding)))
@@ -115,7 +115,7 @@ def judge_attribute(model: Model, name: str, tail: float) -> Finding:
         return report_missing(f"more offers to couriers who differ in {name}")
 
     if design.untested[name]:
-        return replace(result, summary=f"{result.summary} Too few to test: {', '.join(design.untested[name])}.")
+        return replace(result, summary=f"{result.summary} Not compared: {', '.join(design.untested[name])}.")
     return result
 
 

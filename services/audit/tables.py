@@ -14,6 +14,7 @@ from dispatcher.core.money import get_minor_units_per_unit
 from services.audit.observations import (
     BUNDLED,
     CANDIDATES,
+    DECLINES,
     FARE,
     OFFERS,
     OUTCOMES,
@@ -34,7 +35,7 @@ SECONDS = {"s": 1, "min": 60, "h": 3600}
 REQUIRED_CANDIDATE_COLUMNS = ("offer_id", "courier_id", "pickup_s")
 SIGNED_COLUMNS = ("pickup_latitude", "pickup_longitude", "income_gap", "shift_time_s", "extra_trip_s", "commission")
 MAX_VALUE = 1e9
-BLANKS = ["", "NaN", "nan", "NA", "N/A", "n/a", "NULL", "null"]
+BLANKS = ["", "-", "NaN", "nan", "NA", "N/A", "n/a", "NULL", "null"]
 
 
 class Units(BaseModel):
@@ -82,7 +83,7 @@ def observe_tables(
         trips=trips,
         offers=offers,
         candidates=candidates,
-        has_all_offers=bool(offers["outcome"].is_in(["declined", "timed_out"]).any()),
+        has_all_offers=bool(offers["outcome"].is_in(DECLINES).any()),
         currency=units.currency,
         time_zone=units.time_zone.key,
         notes=notes,
@@ -105,8 +106,9 @@ def _parse_offers(parser: _Parser, by: Collection[str]) -> pl.DataFrame:
         pl.coalesce(FARE, minor["fare"]),
         pl.coalesce(TIP, minor["tip"]),
     )
-    pay = pl.coalesce(PAY, minor["pay"], minor["pay_with_tip"] - TIP, FARE - minor["commission"], minor["pay_with_tip"])
-    if table.select((pay == minor["pay_with_tip"]).all(ignore_nulls=False) & TIP.is_null().all()).item():
+    commission = minor["commission"] * pl.col("commission").sum().sign()  # statements show deductions as negative
+    pay = pl.coalesce(PAY, minor["pay"], minor["pay_with_tip"] - TIP, FARE - commission, minor["pay_with_tip"])
+    if table["pay_with_tip"].count() and table.select(((pay == minor["pay_with_tip"]) & TIP.is_null()).all()).item():
         parser.notes.append("Pay includes tips, because no column separates them.")
         parser.table = table.with_columns(pay)
     else:
@@ -117,7 +119,14 @@ def _parse_offers(parser: _Parser, by: Collection[str]) -> pl.DataFrame:
     parser.skip("pay_with_tip", TIP < -1, "must not be less than the pay")
     parser.skip("offer_id", pl.col("courier_id").n_unique().over("offer_id") > 1, "must belong to only one courier")
     parser.skip("offer_id", ~pl.struct(OFFERS.names()).is_first_distinct(), "must not repeat an identical row")
-    return parser.finish().drop(OFFER_INPUTS.keys() - OFFERS.keys())
+    return _fill_tips(parser.finish().drop(OFFER_INPUTS.keys() - OFFERS.keys()))
+
+
+def _fill_tips(offers: pl.DataFrame) -> pl.DataFrame:
+    """Tell a tip of zero from an unknown one. Some tables leave zero blank, and some write zero for declined offers."""
+    offers = offers.with_columns(pl.when(TIP.min() > 0).then(TIP.fill_null(0)).otherwise(TIP))
+    is_accepted = pl.col("outcome").fill_null("accepted") == "accepted"
+    return offers.with_columns(pl.when(is_accepted | (TIP.filter(~is_accepted).sum() > 0)).then(TIP))
 
 
 def _parse_candidates(parser: _Parser, offers: pl.DataFrame, by: Collection[str]) -> pl.DataFrame:
@@ -210,7 +219,7 @@ class _Parser:
         numbers = text.cast(pl.Float64, strict=False)
         is_other = text.is_not_null() & ~numbers.is_finite().fill_null(value=False)
         if is_other.sum() > 0.02 * text.count():
-            return text
+            return self.table[name].cast(pl.String).str.strip_chars().replace("", None)  # "NA" can be a category
         self.skip(name, is_other, "must be a number, like the rest of its column")
         return numbers
 
