@@ -10,6 +10,8 @@ from gig.v1.policy_pb2 import Policy
 
 # Prefixes of the parameters that set what work pays, but whose effect cannot be derived from the log.
 UNEVALUATED_PAY = (
+    "fares",
+    "pays",
     "surge",
     "cancellations",
     "expenses",
@@ -64,4 +66,9 @@ def list_unevaluated(current: Policy, proposed: Policy) -> list[str]:
     policies = with_prices(current, proposed), copy_message(proposed)
     for policy in policies:
         fill_in(policy)
-    return [parameter for parameter, *_ in diff_policies(*policies)]
+    parameters = [parameter for parameter, *_ in diff_policies(*policies)]
+
+    for name in ("fares", "pays"):  # without a tariff, a kind of job can no longer be ordered
+        if {tariff.kind for tariff in getattr(current, name)} - {tariff.kind for tariff in getattr(proposed, name)}:
+            parameters.append(name)
+    return parameters

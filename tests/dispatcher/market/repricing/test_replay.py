@@ -228,6 +228,7 @@ def test_a_cut_after_a_larger_raise_is_a_loss() -> None:
     del cut.pays[0]
     (bo,) = reprice(harness.log, cut).couriers
     assert bo.pay.before == bo.pay.after == 1551 + 1651
+    assert list_unevaluated(raised, cut) == ["pays"]
 
 
 def test_a_metered_ride_keeps_its_fare_when_only_pay_changes() -> None:
