@@ -375,8 +375,7 @@ def _learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, step: ArrivalS
     is_arrival = isinstance(step, events_pb.CourierArrived)
     if isinstance(step, events_pb.StopReported):
         is_arrival = step.step in (ARRIVED, courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF)
-    etas.learn_leg(state, job, visit, at_us)
-    etas.learn_traffic(state, job, visit, at_us, is_arrival=is_arrival)
+    etas.learn_leg(state, job, visit, at_us, is_arrival=is_arrival)
 
 
 def _arrive(state: MarketState, event: Event, job: job_pb.Job, visit: Visit, step: ArrivalStep) -> None:

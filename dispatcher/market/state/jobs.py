@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from math import sqrt
 from typing import NamedTuple
 
 from dispatcher.core.medians import NestedMedians
@@ -139,6 +140,8 @@ class StopDelays:
         slope = (count * xy - x * y) / (count * xx - x * x)
         slope = min(max(slope, MIN_LEG_RATIO), MAX_LEG_RATIO)
         intercept_s = (y - slope * x) / count
+        # The intercept describes whole legs. Fade it out below their mean length, so that an ETA counts down to zero.
+        intercept_s *= sqrt(min(model_s / (x / count), 1.0))
         return max(intercept_s + slope * model_s, 0.0)
 
     def change_plan(self, number: int, stops: list[OpenStop], now_us: int) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from dataclasses import dataclass, field
+from itertools import chain
 from statistics import median
 from typing import NamedTuple
 
@@ -46,8 +47,11 @@ class Traffic:
         latest = next(reversed(self.legs.values()), None)
         return self.factor if latest and at_us <= latest.time_us + RETENTION_US else 1.0
 
-    def add_leg(self, courier_number: int, ratio: float, now_us: int) -> None:
-        """Record a leg that took ``ratio`` times as long as modelled, and update the factor."""
+    def add_leg(self, courier_number: int, ratio: float, now_us: int, min_slow_legs: int = 0) -> None:
+        """Record a leg that took ``ratio`` times as long as modelled, and update the factor.
+
+        The factor is limited to the ratio that at least ``min_slow_legs`` recent legs have reached.
+        """
         previous_factor = self.get_factor(now_us)
         while self.legs and next(iter(self.legs.values())).time_us < now_us - RETENTION_US:
             self.legs.popitem(last=False)
@@ -62,6 +66,9 @@ class Traffic:
             votes.append(previous_factor)
         # A median needs at least three votes to reject an outlier.
         estimate = median(votes) if len(votes) >= 3 else min(votes)
+        if min_slow_legs:
+            ratios = sorted(chain.from_iterable(recent.ratios for recent in self.legs.values()))
+            estimate = min(estimate, ratios[-min_slow_legs] if len(ratios) >= min_slow_legs else MIN_FACTOR)
         self.factor = round(min(max(estimate, MIN_FACTOR), MAX_FACTOR), 2)
 
     def save(self, saved: snapshot_pb.Traffic) -> None:

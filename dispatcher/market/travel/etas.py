@@ -181,49 +181,36 @@ def _compute_plan_times(
 # --- Learning
 
 
-def learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int) -> None:
-    """Learn from the leg since the courier's last stop, if it was all driving. Call it before the courier moves.
-
-    ``at_us`` is when the courier arrived at this stop, or else ended it.
-
-    Skip the leg if one of the courier's jobs has a time window that opens after the leg began, a service time, or a
-    change. The leg's duration could then include waiting, service or a detour.
-    """
-    clock = state.clocks[job.courier_id]
-    end = visit.point
-    start = clock.position
-    began_us = clock.counted_until_us
-
-    for job_id in state.couriers[job.courier_id].job_ids[:]:
-        if start == end or ordered_until_us(state.visits[job_id]) > began_us or state.jobs[job_id].HasField("change"):
-            return
-
-    _, model_s = get_travel_model(state, job.courier_id).leg(*start, *end, began_us / SECOND)
-    actual_s = (at_us - began_us) / SECOND
-    state.learned.delays.add_leg(model_s, actual_s / get_nominal_pace(state, job.courier_id, began_us))
-
-
-def learn_traffic(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int, *, is_arrival: bool) -> None:
-    """Update the traffic factor with the leg to a stop. Call it before the courier moves.
+def learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int, *, is_arrival: bool) -> None:
+    """Measure the leg to a stop, and update the long-run fit and the traffic factor. Call it before the courier moves.
 
     ``at_us`` is when the courier arrived or, unless ``is_arrival``, finished the stop.
     """
-    if not state.policy.travel.learn_traffic or job.HasField("change"):
+    courier = state.couriers[job.courier_id]
+    clock = state.clocks[job.courier_id]
+    if clock.position == visit.point or job.HasField("change"):
         return
 
-    courier_id = job.courier_id
-    clock = state.clocks[courier_id]
     began_us = clock.leg_start_us
-    _, model_s = get_travel_model(state, courier_id).leg(*clock.position, *visit.point, began_us / SECOND)
-    model_s *= get_nominal_pace(state, courier_id, began_us)
-    # A courier who would be early may wait on the way.
-    if not MIN_TRAFFIC_LEG_S <= model_s < inf or began_us + model_s * SECOND < visit.after_us:
-        return
-
     arrived_us = at_us if is_arrival else at_us - visit.setup_us - visit.stay_us
-    ratio = (arrived_us - began_us) / SECOND / model_s
-    traffic = state.learned.traffic.setdefault(state.couriers[courier_id].profile.vehicle_type, Traffic())
-    traffic.add_leg(state.courier_index[courier_id], ratio, state.time_us)
+    actual_s = (arrived_us - began_us) / SECOND
+    _, model_s = get_travel_model(state, job.courier_id).leg(*clock.position, *visit.point, began_us / SECOND)
+    pace = get_nominal_pace(state, job.courier_id, began_us)
+
+    # Unlike the traffic factor, a least-squares fit is sensitive to outliers. So it skips the leg if any of the
+    # courier's jobs could have caused a wait or a detour.
+    if not any(
+        ordered_until_us(state.visits[job_id]) > began_us or state.jobs[job_id].HasField("change")
+        for job_id in courier.job_ids[:]
+    ):
+        state.learned.delays.add_leg(model_s, actual_s / pace)
+
+    travel = state.policy.travel
+    nominal_s = model_s * pace
+    may_have_waited = began_us + nominal_s * SECOND < visit.after_us
+    if travel.learn_traffic and MIN_TRAFFIC_LEG_S <= nominal_s < inf and not may_have_waited:
+        traffic = state.learned.traffic.setdefault(courier.profile.vehicle_type, Traffic())
+        traffic.add_leg(state.courier_index[job.courier_id], actual_s / nominal_s, state.time_us, travel.min_slow_legs)
 
 
 def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer) -> None:

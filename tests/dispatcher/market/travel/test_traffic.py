@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from random import Random
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -9,6 +11,7 @@ from hypothesis import strategies as st
 from dispatcher import policy
 from dispatcher.core.times import HOUR_US, SECOND, timestamp_us
 from dispatcher.market import Market, PositionDelta, queries
+from dispatcher.market.state.jobs import StopDelays
 from dispatcher.market.state.traffic import Traffic
 from geo.travel.models import scalar_great_circle_m
 from gig.v1 import types_pb2 as types_pb
@@ -105,6 +108,33 @@ def test_one_faulty_phone_cannot_move_the_factor_beyond_what_others_measure(legs
         traffic.add_leg(courier, ratio, now_us=0)
         honest_couriers |= {courier} - {0}
         assert (1.1 if len(honest_couriers) > 1 else 1.0) <= traffic.factor <= 1.3
+
+
+@given(st.lists(st.integers(0, 5), max_size=4), st.lists(st.integers(0, 5), max_size=10), st.randoms())
+def test_the_factor_rises_only_after_enough_slow_legs(late: list[int], punctual: list[int], order: Random) -> None:
+    traffic = Traffic()
+    min_slow_legs = policy.load("rides").travel.min_slow_legs
+    legs = [(courier, 4.0) for courier in late] + [(courier, 1.0) for courier in punctual]
+    for courier, ratio in order.sample(legs, len(legs)):
+        traffic.add_leg(courier, ratio, 0, min_slow_legs)
+        assert traffic.factor == 1.0
+
+    for courier in range(10, 17):
+        traffic.add_leg(courier, 1.5, 0, min_slow_legs)
+    assert traffic.factor == 1.5
+
+
+@given(st.lists(st.tuples(st.floats(60, 3000), st.floats(0.5, 2)), max_size=20), st.floats(0, 300))
+def test_a_learned_eta_counts_down_to_zero(legs: list[tuple[float, float]], overhead_s: float) -> None:
+    delays = StopDelays()
+    for model_s, ratio in legs * 10:
+        delays.add_leg(model_s, overhead_s + ratio * model_s)
+
+    etas_s = [delays.expected_leg_s(model_s) for model_s in (0, 0.1, 10, 60, 300, 900, 3000)]
+
+    assert etas_s == sorted(etas_s)
+    assert etas_s[0] == 0
+    assert etas_s[1] < 30
 
 
 def test_yesterdays_jam_is_forgotten_with_the_first_free_flowing_leg() -> None:
