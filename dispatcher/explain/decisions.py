@@ -263,7 +263,7 @@ def _explain_cancellation(
     decision.rule = "cancellations"
     decision.policy_version = body.policy_version
     amount = _add_net_amount(decision, key.person_id, body.postings)
-    decision.sentence = sentences.explain_cancellation(body, amount, language)
+    decision.sentence = sentences.explain_cancellation(body, amount, language, key.person_id)
 
 
 def _explain_failure(

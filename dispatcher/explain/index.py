@@ -93,8 +93,10 @@ def _find_in_reservation_end(body: events_pb.ReservationEnded) -> Iterator[Decis
 def _find_in_cancellation(
     body: events_pb.JobCancelled | events_pb.JobReleased | events_pb.ReservationEnded,
 ) -> Iterator[DecisionKey]:
-    """Yield a decision for each person who pays or gets money because of a cancellation."""
+    """Yield a decision for each person who pays, gets or is denied money because of a cancellation."""
     people = dict.fromkeys(leg.holder_id for leg in body.postings.legs if leg.holder_id)
+    if isinstance(body, events_pb.JobCancelled) and body.came_no_nearer:
+        people[body.courier_id] = None
     for person_id in people:
         yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)
 

@@ -480,10 +480,15 @@ def describe_expiring_documents(body: events_pb.DocumentsExpiring, zone: tzinfo)
 # --- Cancellations, failures and expenses
 
 
-def explain_cancellation(body: events_pb.JobCancelled, amount: int, language: Language = ENGLISH) -> str:
+def explain_cancellation(
+    body: events_pb.JobCancelled, amount: int, language: Language = ENGLISH, person_id: str = ""
+) -> str:
     """Explain a cancellation. ``amount``: what the person gets, negative for what they pay, in minor units."""
     start = language.gettext("The job was cancelled.")
-    return join_sentences(start, _describe_fault(body, language), _describe_payment(body, amount, language))
+    payment = _describe_payment(body, amount, language)
+    if body.came_no_nearer and person_id == body.courier_id:
+        payment = language.gettext("Your phone came no nearer to the pickup, so you are not paid.")
+    return join_sentences(start, _describe_fault(body, language), payment)
 
 
 def explain_late_reservation_end(body: events_pb.ReservationEnded, amount: int, language: Language = ENGLISH) -> str:

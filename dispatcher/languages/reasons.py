@@ -73,8 +73,8 @@ SENTENCES = require_exhaustive(
         types_pb.REASON_CODE_FLOOR_ENGAGED: N_("guarantee for engaged time: {rule}"),
         types_pb.REASON_CODE_FLOOR_TRIP: N_("trip guarantee: {rule}"),
         types_pb.REASON_CODE_FOR_HOURS: "{rate}/h × {duration}",
-        types_pb.REASON_CODE_FOR_MILES: N_("{rate}/mile × {miles} miles"),
-        types_pb.REASON_CODE_FOR_KM: "{rate}/km × {distance}",
+        types_pb.REASON_CODE_FOR_MILES: N_("{rate}/mile × {miles} miles (estimated)"),
+        types_pb.REASON_CODE_FOR_KM: N_("{rate}/km × {distance} (estimated)"),
         types_pb.REASON_CODE_FOR_MINUTES: "{rate}/min × {duration}",
         types_pb.REASON_CODE_TIMES_SHARE: "{share} × {rule}",
         types_pb.REASON_CODE_SUM: "{rule} + {other}",
@@ -107,6 +107,7 @@ SENTENCES = require_exhaustive(
         types_pb.REASON_CODE_EN_ROUTE: N_("the courier had been en route for {duration}"),
         types_pb.REASON_CODE_NO_SHOW: N_("the courier waited {duration} at the pickup, and the client did not come"),
         types_pb.REASON_CODE_COURIER_LATE: N_("the courier was {duration} later than announced to the client"),
+        types_pb.REASON_CODE_COURIER_RUNNING_LATE: N_("the courier was expected {duration} later than announced"),
         types_pb.REASON_CODE_CONTACT_LOST: N_(
             "the courier has picked up the job, and their phone has been silent since {name} ({duration})"
         ),

@@ -18,10 +18,11 @@ HELD = (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP)
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Who is at fault, and why."""
+    """Who is at fault, and why. A courier who ``came_no_nearer`` to the pickup is not paid."""
 
     fault: job_pb.Fault.ValueType
     why: Reason
+    came_no_nearer: bool = False
 
 
 RESERVED = Finding(job_pb.FAULT_CLIENT, build_reason(types_pb.REASON_CODE_RESERVED_PICKUP_NEAR))
@@ -33,7 +34,12 @@ def grace_us(job: job_pb.Job, policy: policy_pb.JobPolicy) -> int:
 
 
 def judge_client_cancellation(
-    job: job_pb.Job, expected_us: int | None, policy: policy_pb.JobPolicy, now_us: int, booked_us: int | None = None
+    job: job_pb.Job,
+    expected_us: int | None,
+    policy: policy_pb.JobPolicy,
+    now_us: int,
+    booked_us: int | None = None,
+    delay_us: int = 0,
 ) -> Finding:
     """Determine who is at fault when a client cancels.
 
@@ -43,11 +49,12 @@ def judge_client_cancellation(
         policy: Provides the grace period and the lateness tolerance.
         now_us: The cancellation time.
         booked_us: For a booking, the deadline for an on-time pickup.
+        delay_us: How far the live pickup ETA is behind the announced time.
     """
     if job.state not in HELD:
         return Finding(job_pb.FAULT_NOBODY, build_reason(types_pb.REASON_CODE_NOT_ACCEPTED_YET))
 
-    late_finding = _judge_late_courier(job, expected_us, policy, now_us, booked_us)
+    late_finding = _judge_late_courier(job, expected_us, policy, now_us, booked_us, delay_us)
     if late_finding is not None:
         return late_finding
 
@@ -62,6 +69,11 @@ def judge_client_cancellation(
     return Finding(job_pb.FAULT_CLIENT, build_reason(types_pb.REASON_CODE_EN_ROUTE, Value(duration_us=elapsed_us)))
 
 
+def is_pickup_late(job: job_pb.Job, delay_us: int, policy: policy_pb.JobPolicy, now_us: int) -> bool:
+    """Return whether the courier is, or is expected to be, more than the tolerance behind the announced time."""
+    return _judge_late_courier(job, None, policy, now_us, None, delay_us) is not None
+
+
 def judge_no_show(
     job: job_pb.Job, waited_us: int, policy: policy_pb.JobPolicy, now_us: int, booked_us: int | None = None
 ) -> Finding:
@@ -73,13 +85,18 @@ def judge_no_show(
 
 
 def _judge_late_courier(
-    job: job_pb.Job, expected_us: int | None, policy: policy_pb.JobPolicy, now_us: int, booked_us: int | None
+    job: job_pb.Job,
+    expected_us: int | None,
+    policy: policy_pb.JobPolicy,
+    now_us: int,
+    booked_us: int | None,
+    delay_us: int = 0,
 ) -> Finding | None:
     """Find the platform at fault if the courier's lateness exceeds the policy's tolerance; otherwise return None.
 
     The arrival time, or ``now_us`` if the courier is still on the way, is compared with the announced pickup time. If
     none was announced, the ETA ``expected_us`` is used instead. Bookings are also checked against ``booked_us``, so the
-    courier can count as late as soon as a late pickup is announced.
+    courier can count as late as soon as a late pickup is announced. So can one whose live ETA is ``delay_us`` behind.
     """
     has_arrived = job.stops[0].HasField("arrive_time")
     if job.HasField("announced_pickup_time"):
@@ -95,9 +112,14 @@ def _judge_late_courier(
     if booked_us is not None:
         earliest_arrival_us = arrival_us if has_arrived else max(now_us, expected_us)
         late_us = max(late_us, earliest_arrival_us - booked_us)
-    if late_us <= duration_us(policy.late_tolerance):
-        return None
-    return Finding(job_pb.FAULT_PLATFORM, build_reason(types_pb.REASON_CODE_COURIER_LATE, Value(duration_us=late_us)))
+
+    for code, by_us in (
+        (types_pb.REASON_CODE_COURIER_LATE, late_us),
+        (types_pb.REASON_CODE_COURIER_RUNNING_LATE, delay_us),
+    ):
+        if by_us > duration_us(policy.late_tolerance):
+            return Finding(job_pb.FAULT_PLATFORM, build_reason(code, Value(duration_us=by_us)))
+    return None
 
 
 def find_cancellation_row(
@@ -118,6 +140,16 @@ def find_cancellation_row(
             max_conditions = len(required)
 
     return best_row
+
+
+def find_terms(
+    rows: Iterable[policy_pb.CancellationRow], job: job_pb.Job, by: job_pb.Actor.ValueType, finding: Finding
+) -> policy_pb.CancellationRow | None:
+    """Return the row that applies to a finding, without the courier's pay if they came no nearer."""
+    row = find_cancellation_row(rows, job, by, finding.fault)
+    if row is not None and finding.came_no_nearer:
+        return policy_pb.CancellationRow(fee_minor_units=row.fee_minor_units)
+    return row
 
 
 def compute_call_off_fee(rows: Sequence[policy_pb.CancellationRow], job: job_pb.Job) -> int:

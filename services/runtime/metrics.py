@@ -37,12 +37,16 @@ class MarketMetrics:
     market_id: str
     append: Histogram
     stages: Histogram
+    eta_errors: Histogram
     lost_events: Counter
     failing_webhooks: Gauge
     webhook_lag: Gauge
 
     def observe_stage(self, stage: str, seconds: float) -> None:
         self.stages.labels(self.market_id, stage).observe(seconds)
+
+    def observe_eta_error(self, remaining: str, seconds: float) -> None:
+        self.eta_errors.labels(self.market_id, remaining).observe(seconds)
 
 
 class ServiceMetrics:
@@ -69,6 +73,13 @@ class ServiceMetrics:
             registry=registry,
             buckets=LATENCY_BUCKETS_S,
         )
+        self._eta_errors = Histogram(
+            "gig_live_eta_error_seconds",
+            "Absolute error of the live ETAs shown to clients, by the time that remained until the arrival",
+            [*labels, "remaining"],
+            registry=registry,
+            buckets=(15, 30, 60, 120, 300, 600),
+        )
         text = "Acknowledged events lost in a database failover or restore"
         self._lost_events = Counter("gig_log_lost_events", text, labels, registry=registry)
 
@@ -87,6 +98,7 @@ class ServiceMetrics:
             market_id=market_id,
             append=self._append.labels(market_id),
             stages=self._stages,
+            eta_errors=self._eta_errors,
             lost_events=self._lost_events.labels(market_id),
             failing_webhooks=self._failing_webhooks.labels(market_id),
             webhook_lag=self._webhook_lag.labels(market_id),
@@ -94,7 +106,8 @@ class ServiceMetrics:
 
     def remove(self, market_id: str) -> None:
         """Forget a market that this process no longer serves."""
-        for metric in (self._append, self._stages, self._lost_events, self._failing_webhooks, self._webhook_lag):
+        histograms = self._append, self._stages, self._eta_errors
+        for metric in (*histograms, self._lost_events, self._failing_webhooks, self._webhook_lag):
             metric.remove_by_labels({"market": market_id})
 
 

@@ -54,6 +54,7 @@ from services.worker.recovery.market_copy import MarketCopy
 from services.worker.recovery.reloading import Recovery
 from services.worker.recovery.snapshots import SnapshotSchedule
 from services.worker.recovery.standby import Following, Standby
+from services.worker.streams.eta_scores import EtaScores
 from services.worker.streams.messages import RecentMessages
 from services.worker.streams.publication import Publication
 from services.worker.streams.sessions import Sessions
@@ -143,16 +144,19 @@ class MarketHost:
             clock=clock,
             failures=self.failures,
             notify=self.sessions.notify,
-            is_connected=self.sessions.is_connected,
+            renew_grace=self.sessions.renew_grace,
+            is_in_grace=self.sessions.is_in_grace,
             subscriptions=self.pushes.get_subscriptions,
             wake=self.activity.note_app,
         )
+        eta_scores = EtaScores(self._metrics.observe_eta_error)
         self.courier_views = CourierViews(
             JobCouriers(lambda: self.market, self.positions.index, self.positions.trail.get_sightings),
             clock,
             self.failures,
+            eta_scores,
         )
-        self.watches = JobWatches(self.courier_views.get_views, clock, self.activity.note_watch)
+        self.watches = JobWatches(self.courier_views.get_views, clock, self.activity.note_watch, eta_scores)
 
         self.snapshots = SnapshotSchedule(snapshot_every)
         self.last_round = LastRound()
@@ -389,7 +393,7 @@ class MarketHost:
             market=market,
             measures=loaded.measures,
             scheduler=Scheduler(market, self.clock.now()),
-            live_positions=LivePositions(market, self.positions, self.sessions.is_connected),
+            live_positions=LivePositions(market, self.positions, self.sessions.is_in_grace),
             writer=LogWriter(self.database.store, market.sequence, self._publish, self._metrics, self._stall_timer),
             projector=loaded.projector,
             previews={},

@@ -14,7 +14,9 @@ from prometheus_client.registry import Collector
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market import queries
+from dispatcher.market.queries.tracking import traffic_factors
 from gig.v1 import job_pb2 as job_pb
+from gig.v1.types_pb2 import VehicleType
 from services.ingest.intake import JUMP, STALE
 from services.worker.dispatch.loops import Dispatch
 from services.worker.market_host import MarketHost
@@ -154,7 +156,19 @@ def _single_value(read: Callable[[MarketHost], float]) -> Read:
     return lambda market: {"": read(market.host)}
 
 
+def _read_traffic_factors(market: ScrapedMarket) -> dict[str, float]:
+    factors = traffic_factors(market.host.market, market.host.runtime.clock.now())
+    return {value_names(VehicleType)[vehicle_type]: factor for vehicle_type, factor in factors.items()}
+
+
 FAMILIES = (
+    _Family(
+        GaugeMetricFamily,
+        "gig_traffic_factor",
+        "Learned ratio of actual to modelled travel time, by vehicle type",
+        _read_traffic_factors,
+        "vehicle",
+    ),
     _Family(
         CounterMetricFamily,
         "gig_locations",

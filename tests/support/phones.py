@@ -52,7 +52,8 @@ class PhoneBench(MarketHarness):
         self.market = Market.restore(self.market.snapshot())
         self._trail = PositionTrail()
         self.market.use_roads(self.roads)
-        self.market.use_phones(Phones(lambda _courier_id: self._trail.get_sightings(1), self._positions_e7))
+        self._fix: PositionUpdate | None = None
+        self.market.use_phones(Phones(lambda _: self._trail.get_sightings(1), self._positions_e7, lambda _: self._fix))
 
     def _positions_e7(self, numbers: Ints) -> tuple[Ints, Ints]:
         return np.full(numbers.size, to_e7(self.at[0])), np.full(numbers.size, to_e7(self.at[1]))
@@ -63,6 +64,7 @@ class PhoneBench(MarketHarness):
 
     def move(self, at: LatLng) -> None:
         self.at = at
+        self._fix = PositionUpdate(*at, self.now)
         self._trail.note(PositionUpdates(*(np.array([value]) for value in (1, *at, self.now // 1000))))
         self.market.count_time_away(self.now)
 

@@ -48,7 +48,7 @@ def record(host: MarketHost, opening: list[events_pb.Event], start_us: int) -> R
     for name in POSITION_METHODS:
         setattr(host.memory.live_positions, name, _keeping(name, getattr(host.memory.live_positions, name), kept))
     phones = host.positions.phones
-    for name in ("trail", "positions_e7"):
+    for name in ("trail", "positions_e7", "seen"):
         setattr(phones, name, _keeping(name, getattr(phones, name), kept))
     market = host.market
     scheduler = host.memory.scheduler
@@ -138,7 +138,7 @@ def events_offline(kept: Record) -> list[events_pb.Event]:
     scheduler = Scheduler(market, kept.start_us)
     market.apply(kept.opening)
     positions: Any = RecordedPositions(kept)
-    market.use_phones(Phones(positions.trail, positions.positions_e7))
+    market.use_phones(Phones(positions.trail, positions.positions_e7, positions.seen))
     made: list[events_pb.Event] = []
     opened: Round | None = None
 

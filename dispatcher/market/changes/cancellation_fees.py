@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from dispatcher.core.times import timestamp_us
 from dispatcher.ledger import journal
 from dispatcher.market.job_model import lifecycle
@@ -10,6 +12,7 @@ from dispatcher.market.payments.waiting import get_pickup_wait_tariff
 from dispatcher.market.reservations.decide import is_late
 from dispatcher.market.shared.client_limits import limit_free_cancellations
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.live_etas import came_no_nearer, estimate_pickup_delay_us
 from dispatcher.pricing import cancellation
 from dispatcher.pricing.floors import explain_top_up
 from dispatcher.pricing.prices import build_waiting_line
@@ -20,16 +23,20 @@ from gig.v1 import types_pb2 as types_pb
 
 def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> cancellation.Finding:
     """Return who is at fault if the client cancels a job now."""
+    if is_late(state, job, now_us):
+        return cancellation.RESERVED
+
     policy = state.get_job_policy(job)
     plan = state.couriers[job.courier_id].plan if job.state in lifecycle.HELD else ()
     pickup_eta_us = expected_us(job, FIRST, plan) or None
     booked_us = state.patience[job.job_id].until_us if job.is_booking else None
     if booked_us is None and job.kind == types_pb.JOB_KIND_RIDE and job.HasField("promise_time"):
         booked_us = timestamp_us(job.promise_time)  # nobody has to wait for a pickup after their promised arrival
-    finding = cancellation.judge_client_cancellation(job, pickup_eta_us, policy.jobs, now_us, booked_us)
-    if is_late(state, job, now_us):
-        return cancellation.RESERVED
-    return limit_free_cancellations(state, job, finding, now_us)
+
+    delay_us = estimate_pickup_delay_us(state, job, now_us)
+    finding = cancellation.judge_client_cancellation(job, pickup_eta_us, policy.jobs, now_us, booked_us, delay_us)
+    finding = limit_free_cancellations(state, job, finding, now_us)
+    return replace(finding, came_no_nearer=came_no_nearer(state, job, delay_us, now_us))
 
 
 def build_cancellation_postings(
@@ -60,6 +67,6 @@ def build_cancellation_postings(
 
 def build_postponement_fee(state: MarketState, job: job_pb.Job, now_us: int) -> types_pb.Postings | None:
     """Return the postings of a client's change that takes a job from its courier: those of a cancellation."""
-    fault = judge_cancellation(state, job, now_us).fault
-    row = cancellation.find_cancellation_row(state.get_job_policy(job).cancellations, job, job_pb.ACTOR_CLIENT, fault)
+    finding = judge_cancellation(state, job, now_us)
+    row = cancellation.find_terms(state.get_job_policy(job).cancellations, job, job_pb.ACTOR_CLIENT, finding)
     return build_cancellation_postings(state, job, row, now_us)

@@ -283,7 +283,7 @@ def draft_cancellation(
 
     policy = state.get_job_policy(job)
     has_courier = job.state in lifecycle.HELD
-    row = cancellation.find_cancellation_row(policy.cancellations, job, by, finding.fault)
+    row = cancellation.find_terms(policy.cancellations, job, by, finding)
     event = drafts.add(
         job_cancelled=events_pb.JobCancelled(
             job_id=job.job_id,
@@ -293,6 +293,7 @@ def draft_cancellation(
             fault=finding.fault,
             why=finding.why,
             courier_id=job.courier_id if has_courier else "",
+            came_no_nearer=finding.came_no_nearer,
             policy_version=policy.version,
         )
     )

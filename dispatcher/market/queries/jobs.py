@@ -9,7 +9,7 @@ from itertools import chain, groupby, islice, pairwise
 
 from dispatcher.core.commands import Command, PositionUpdate
 from dispatcher.core.errors import WrongState
-from dispatcher.core.times import SECOND, timestamp, timestamp_us
+from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
 from dispatcher.ledger.journal import CLIENT
 from dispatcher.market.couriers import lost_contact
 from dispatcher.market.engine.market import Market
@@ -29,7 +29,9 @@ from dispatcher.market.shared import reservations
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.offers import ClosedOffer
 from dispatcher.market.travel import disclosure
+from dispatcher.market.travel.live_etas import estimate_pickup_delay_us
 from dispatcher.market.travel.plans import arrived_us, find_overdue_stop, route_metres
+from dispatcher.pricing.cancellation import is_pickup_late
 from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
@@ -270,6 +272,34 @@ def newest_series(market: Market, count: int) -> list[series_pb.JobSeries]:
 
 
 # --- Problems for the operator
+
+
+class LatePickups:
+    """Finds the jobs whose client may cancel for free because the courier is late for the pickup."""
+
+    # A live ETA is expensive. Even a courier who drives away loses no more than about this many seconds per second.
+    MAX_DELAY_RATE = 5
+
+    def __init__(self) -> None:
+        self._next_check_us: dict[str, int] = {}
+
+    def find(self, market: Market, job_ids: Iterable[str], now_us: int) -> Iterator[job_pb.Job]:
+        """Yield the late ones among these jobs, skipping those that cannot have become late since their last check."""
+        state = market.state
+        self._next_check_us = {job_id: self._next_check_us.get(job_id, 0) for job_id in job_ids}
+        for job_id, check_us in self._next_check_us.items():
+            job = state.jobs.get(job_id)
+            if now_us < check_us or job is None or job.state != lifecycle.ASSIGNED:
+                continue
+
+            rules = state.get_job_policy(job).jobs
+            delay_us = estimate_pickup_delay_us(state, job, now_us)
+            if is_pickup_late(job, delay_us, rules, now_us):
+                yield job
+            else:
+                overdue_us = now_us - timestamp_us(job.announced_pickup_time)
+                slack_us = duration_us(rules.late_tolerance) - max(delay_us, overdue_us)
+                self._next_check_us[job_id] = now_us + slack_us // self.MAX_DELAY_RATE
 
 
 def stuck_jobs(market: Market, unreachable: waits.UnreachableJobs, now_us: int) -> Iterator[waits.StuckJob]:

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from itertools import pairwise
 
 import numpy as np
 
@@ -13,23 +12,19 @@ from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import position_limit_us
 from dispatcher.market.job_model.schedule import compute_legs_us
-from dispatcher.market.job_model.stops import FIRST, LAST, StopKey, to_stop_key
+from dispatcher.market.job_model.stops import FIRST, LAST, StopKey
 from dispatcher.market.jobs.progress import compute_free_wait_end_us
 from dispatcher.market.people.profiles import get_profile
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
-from dispatcher.market.travel.disclosure import DisclosedPosition, disclose_position
 from dispatcher.market.travel.etas import (
     ETA_STEP_US,
-    add_later_jobs_delay,
-    compute_departure_us,
-    compute_etas_us,
     eta_to_timestamp,
 )
+from dispatcher.market.travel.live_etas import View, build_view, compute_live_etas_us, is_stale
 from dispatcher.market.travel.speeds import get_nominal_pace, get_road_profile, get_travel_model
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
-from geo.travel.models import great_circle_m, scalar_great_circle_m
 from geo.travel.roads.model import by_profile
 from geo.units import Floats, Point, from_e7_array
 from gig.v1 import job_pb2 as job_pb
@@ -39,8 +34,6 @@ from gig.v1 import types_pb2 as types_pb
 COARSE_STEP_US = 60 * SECOND
 # An ETA that changes by more than this is sent at once.
 ETA_TOLERANCE_US = 30 * SECOND
-# A courier within this many metres of a stop is at that stop.
-AT_STOP_M = 150.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +49,7 @@ class ShownCourier:
         theirs = other.courier
         return (
             ours.position != theirs.position
+            or ours.is_position_stale != theirs.is_position_stale
             or ours.accuracy_metres != theirs.accuracy_metres
             or ours.expected_pickup_time != theirs.expected_pickup_time
             or ours.expected_dropoff_time != theirs.expected_dropoff_time
@@ -72,27 +66,10 @@ class ShownCourier:
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _View:
-    """The courier of one job, as its client may see them.
-
-    Attributes:
-        job: The job.
-        position: The position that the client may see.
-        seen_us: The time of the position.
-        stops: The courier's plan.
-        passed: How many of these stops lie behind the courier.
-        there_us: Since when they are at the next stop, if it needs no report; otherwise 0.
-        as_planned: Whether the view is for an operator.
-    """
-
-    job: job_pb.Job
-    position: DisclosedPosition
-    seen_us: int
-    stops: list[StopKey]
-    passed: int
-    there_us: int
-    as_planned: bool
+def traffic_factors(market: Market, now_us: int) -> dict[types_pb.VehicleType.ValueType, float]:
+    """Return the learned factor on modelled travel times, by vehicle type."""
+    learned = market.state.learned.traffic if market.state.policy.travel.learn_traffic else {}
+    return {vehicle_type: traffic.get_factor(now_us) for vehicle_type, traffic in learned.items()}
 
 
 class JobCouriers:
@@ -124,7 +101,7 @@ class JobCouriers:
 
         self._legs = {number: legs for number, legs in self._legs.items() if number in state.columns.plans}
         views = [
-            self._build_view(state, job, point, seen_us, as_planned=as_planned)
+            build_view(state, job, point, seen_us, self._trail, as_planned=as_planned)
             for job, (point, seen_us) in zip(jobs, self._get_positions(state, jobs), strict=True)
         ]
 
@@ -156,35 +133,7 @@ class JobCouriers:
         points = zip(latitudes.tolist(), longitudes.tolist(), strict=True)
         return list(zip(points, seen_us.tolist(), strict=True))
 
-    def _build_view(self, state: MarketState, job: job_pb.Job, here: Point, seen_us: int, *, as_planned: bool) -> _View:
-        stops = [to_stop_key(stop) for stop in state.couriers[job.courier_id].plan]
-        passed = 0
-        there_us = 0
-        if optional_count := plans.count_optional_stops(state, state.couriers[job.courier_id].plan):
-            clock = state.clocks[job.courier_id]
-            trail = self._trail(state.courier_index[job.courier_id])
-            route = [clock.position, *(state.visit(stop).point for stop in stops[: optional_count + 1])]
-            passed = count_passed_stops(route, trail, clock.counted_until_us, here)
-            if passed < optional_count:
-                there_us = _find_arrival_us(route[passed + 1], trail, clock.counted_until_us)
-
-        if as_planned:
-            position = DisclosedPosition(here, 0, is_coarse=False)
-        else:
-            is_next = bool(stops) and stops[passed].job_id == job.job_id
-            position = disclose_position(state, job.courier_id, job.job_id, here, is_next=is_next)
-
-        return _View(
-            job=job,
-            position=position,
-            seen_us=seen_us,
-            stops=stops,
-            passed=passed,
-            there_us=there_us,
-            as_planned=as_planned,
-        )
-
-    def _compute_legs_us(self, state: MarketState, view: _View, to_next_s: float, now_us: int) -> list[int]:
+    def _compute_legs_us(self, state: MarketState, view: View, to_next_s: float, now_us: int) -> list[int]:
         """Return the driving time to each stop that lies ahead. Legs between stops are computed once for each plan."""
         if not view.stops:
             return []
@@ -201,72 +150,11 @@ class JobCouriers:
         return [round_us(leg_us * pace) for leg_us in (to_next_s * SECOND, *legs_us[view.passed :])]
 
 
-def count_passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: Point) -> int:
-    """Return how many intermediate stops of a route a courier has passed.
-
-    Apps need not report these stops. A stop is passed if the trail leads to it and away again, or if the courier is
-    clearly on a later leg. The trail has gaps, so the radius of a stop grows by half the distance between two updates.
-
-    Args:
-        route: The start, the intermediate stops and the end.
-        trail: The courier's recent positions.
-        since_us: When the courier began the route.
-        here: The courier's current position.
-    """
-    positions = np.array([trail.latitudes, trail.longitudes])
-    previous_positions = np.hstack([positions[:, :1], positions[:, :-1]])
-    steps_m = great_circle_m(*positions, *previous_positions)
-
-    # Find the stops that the trail has reached, and how near it came to each.
-    nearest_m = []
-    for stop in route[1:-1]:
-        metres = _measure_distances_m(trail, stop)
-        is_near = (metres < AT_STOP_M + steps_m / 2) & (trail.times_us >= since_us)
-        if not is_near.any():
-            break
-        nearest_m.append(metres[is_near].min())
-        since_us = trail.times_us[is_near][0]
-
-    # A stop is not passed while the courier is still near it.
-    passed = len(nearest_m)
-    while passed and scalar_great_circle_m(*route[passed], *here) < nearest_m[passed - 1] + AT_STOP_M:
-        passed -= 1
-
-    # Take the first of the remaining legs that fits the position about as well as the best one.
-    detours_m = [
-        scalar_great_circle_m(*start, *here) + scalar_great_circle_m(*here, *end) - scalar_great_circle_m(*start, *end)
-        for start, end in pairwise(route[passed:])
-    ]
-    max_detour_m = min(detours_m) + 2 * AT_STOP_M
-    return passed + next(leg for leg, metres in enumerate(detours_m) if metres <= max_detour_m)
-
-
-def _find_arrival_us(stop: Point, trail: Sightings, since_us: int) -> int:
-    """Return since when the trail has stayed at a stop, but not before ``since_us``; 0 if it ends elsewhere."""
-    away_us = trail.times_us[_measure_distances_m(trail, stop) >= AT_STOP_M].max(initial=since_us)
-    there_us = trail.times_us[trail.times_us > away_us]
-    return int(there_us[0]) if there_us.size else 0
-
-
-def _measure_distances_m(trail: Sightings, stop: Point) -> Floats:
-    return great_circle_m(trail.latitudes, trail.longitudes, *np.array([stop]).T)
-
-
-def _build_shown_courier(state: MarketState, view: _View, legs_us: list[int], now_us: int) -> ShownCourier:
+def _build_shown_courier(state: MarketState, view: View, legs_us: list[int], now_us: int) -> ShownCourier:
     job_id = view.job.job_id
     driver = state.couriers[view.job.courier_id]
     ahead = view.stops[view.passed :]
-
-    start_us = compute_departure_us(state, driver, view.seen_us)
-    visits = list(map(state.visit, ahead))
-    all_times_us = [now_us] * view.passed
-    all_times_us += compute_etas_us(state, driver.courier_id, visits, legs_us, start_us, now_us, there_us=view.there_us)
-
-    times_us = {stop: at_us for stop, at_us in zip(view.stops, all_times_us, strict=True) if stop.job_id == job_id}
-    if state.job_rules.shares_en_route and not view.as_planned:
-        waits = state.learned.delays.stops.get(state.courier_index[driver.courier_id], ())
-        spare_s = next((wait.spare_s for wait in waits if wait.job_id == job_id), 0)
-        times_us = add_later_jobs_delay(state, times_us, spare_s, now_us)
+    times_us = compute_live_etas_us(state, view, legs_us, now_us)
 
     stops_before = next((index for index, stop in enumerate(ahead) if stop.job_id == job_id), 0)
     courier = job_pb.JobCourier(vehicle_type=driver.profile.vehicle_type, stops_before=stops_before)
@@ -289,6 +177,7 @@ def _build_shown_courier(state: MarketState, view: _View, legs_us: list[int], no
         else:
             courier.expected_stop_times.append(time)
 
+    courier.is_position_stale = is_stale(state, view.seen_us, now_us)
     # The planar travel model, used for research, has no geographic positions.
     if now_us - view.seen_us <= position_limit_us(state.policy) and not state.policy.travel.HasField("planar"):
         courier.position.latitude, courier.position.longitude = view.position.point

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 
 import numpy as np
 
+from dispatcher.core.commands import PositionUpdate
 from geo.positions.presence import Sightings
 from geo.units import Floats, Ints, to_e7, to_int_column
 from gig.v1 import events_pb2 as events_pb
@@ -62,12 +63,16 @@ class Phones:
     Attributes:
         trail: Returns the recent positions of a courier, by id.
         positions_e7: Returns the newest latitudes and longitudes, by courier number.
+        seen: Returns the newest position of a courier with its time, by id, or None if there is none.
+        rough_fixes: By courier number, the newest fix that is too poor for dispatch but counts for pay.
         away: By courier number, the start of a shift and for how long the courier was away in it, in microseconds.
         counted_until_us: The market time up to which ``away`` is counted.
     """
 
     trail: Callable[[str], Sightings]
     positions_e7: Callable[[Ints], tuple[Ints, Ints]]
+    seen: Callable[[str], PositionUpdate | None]
+    rough_fixes: dict[int, PositionUpdate] = field(default_factory=dict)
     away: dict[int, tuple[int, int]] = field(default_factory=dict)
     counted_until_us: int = 0
 

@@ -102,6 +102,7 @@ def disclose_to_recipient(
         vehicle_type=client_view.vehicle_type,
         vehicle=client_view.vehicle if client_view.HasField("vehicle") else None,
         phone=client_view.phone,
+        is_position_stale=client_view.is_position_stale,
         free_wait_end_time=client_view.free_wait_end_time if client_view.HasField("free_wait_end_time") else None,
     )
     route = get_route(job)

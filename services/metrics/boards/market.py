@@ -277,6 +277,20 @@ WAITS = Row(
             empty=NO_PICKUP,
         ),
         lines(
+            "Live ETA error",
+            "Mean error of the ETAs that clients saw, by the time that remained until the arrival.",
+            Unit.SECONDS,
+            {"{{remaining}}": mean("gig_live_eta_error_seconds", WINDOW, by="remaining")},
+            empty="No tracked jobs completed in this period",
+        ),
+        lines(
+            "Traffic factor",
+            "How many times longer than modelled recent trips took. Plans and ETAs are scaled by it.",
+            Unit.INDEX,
+            {"{{vehicle}}": current("gig_traffic_factor", by="vehicle")},
+            empty="No traffic learned",
+        ),
+        lines(
             "Matching rounds",
             "Rounds per hour, and jobs for which too few couriers were considered.",
             Unit.PER_HOUR,

@@ -93,7 +93,7 @@ export const CHOICES_OF_COURIER = {
     name: gettext("Give to another courier"),
     possible: (about) => someIn(TAKEN)(about) || someReserved(about),
     fields: assignment,
-    reasons: [...CHOICE, NO_CONTACT],
+    reasons: [...CHOICE, NO_CONTACT, gettext("The courier is late")],
   },
   HAND_OVER_JOB: {
     name: gettext("Hand over to another courier"),
@@ -469,6 +469,7 @@ export function settlingButtons(need, about) {
       ];
     case "awaits_courier":
       return actionButtons({ ...all, jobs: jobIds.map((jobId) => ({ ...about.jobs[0], jobId })) }, CHOICES_OF_COURIER);
+    case "late_pickup":
     case "no_vehicle":
     case "unserved_booking":
       return actionButtons(about, CHOICES_OF_COURIER);

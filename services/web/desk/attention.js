@@ -24,6 +24,7 @@ const KINDS = {
   planned_late: [gettext("will be late"), "job", "warn"],
   courier_waits: [gettext("courier waits"), "job", "warn"],
   awaits_courier: [gettext("waits for its courier"), "job", "warn"],
+  late_pickup: [gettext("late for pickup"), "job", "bad"],
   stuck_job: [gettext("stuck"), "job", "bad"],
   unconfirmed: [gettext("not confirmed"), "job", "bad"],
   proposal: [gettext("proposed"), "job", "warn"],

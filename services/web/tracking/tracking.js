@@ -85,6 +85,12 @@ function waitingHeadline(job) {
   return readiness(job);
 }
 
+/** Return the large time and its caption while the courier's phone sends no positions. */
+const staleTimes = (expectedTime) =>
+  epoch(expectedTime) > market.time + 60
+    ? [shortTime(expectedTime), gettext("No live location right now. This is the last estimate.")]
+    : ["", gettext("No live location right now, so we cannot give a time.")];
+
 /** Return the large time and its caption while a rider waits: when the car comes, or until when it waits for free. */
 function pickupTimes({ expectedPickupTime, courier, state }) {
   const freeUntil = courier?.freeWaitEndTime;
@@ -95,6 +101,7 @@ function pickupTimes({ expectedPickupTime, courier, state }) {
   if (!expectedPickupTime) return ["", ""];
   if (state === "JOB_STATE_QUEUED") return [shortTime(expectedPickupTime), gettext("Estimated pickup time")];
   if (!courier) return [shortTime(expectedPickupTime), gettext("Planned pickup time")];
+  if (courier.isPositionStale) return staleTimes(expectedPickupTime);
   const leftS = epoch(expectedPickupTime) - market.time;
   return [
     shortTime(expectedPickupTime),
@@ -107,6 +114,7 @@ function pickupTimes({ expectedPickupTime, courier, state }) {
 /** Return the large time and its caption for the drop-off. */
 function dropoffTimes(job) {
   if (!job.expectedTime) return [shortTime(stateOf(job) === "COMPLETED" ? job.endTime : ""), ""];
+  if (job.courier?.isPositionStale) return staleTimes(job.expectedTime);
   const leftS = epoch(job.expectedTime) - market.time;
   const [early, late] = [job.earlyTime, job.lateTime].map(shortTime);
   const left =

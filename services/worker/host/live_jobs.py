@@ -11,8 +11,9 @@ import numpy as np
 
 from dispatcher.core.times import timestamp_us
 from dispatcher.market import queries
-from dispatcher.market.job_model.lifecycle import QUOTED, TERMINAL
+from dispatcher.market.job_model.lifecycle import ASSIGNED, QUOTED, TERMINAL
 from dispatcher.market.job_model.stops import FIRST, NEVER
+from dispatcher.market.queries.jobs import LatePickups
 from geo.units import Ints, to_e7
 from gig.v1 import job_pb2 as job_pb
 from services.worker.host.memory import Memory
@@ -75,6 +76,7 @@ class LiveJobs:
         self._changed: dict[str, None] = {}
         self._row_by_job: dict[str, int] = {}
         self._free_rows: list[int] = []
+        self._late_pickups = LatePickups()
         self.ids: list[str] = []
         self._table: Ints = np.zeros((256, len(Column)), np.int64)
 
@@ -115,6 +117,12 @@ class LiveJobs:
     def known_rows(self) -> Ints:
         """Return the rows without refreshing them."""
         return self._table[: len(self.ids)]
+
+    def find_late_pickups(self, now_us: int) -> list[job_pb.Job]:
+        """Return the jobs whose courier is late for the pickup. After a start, some can be missing for a moment."""
+        self.refresh()
+        rows = np.flatnonzero(self.known_rows()[:, Column.STATE] == ASSIGNED)
+        return list(self._late_pickups.find(self._memory().market, [self.ids[row] for row in rows.tolist()], now_us))
 
     def find_rows(self, job_ids: Iterable[str]) -> list[int]:
         """Return the row indices of those jobs that are in progress."""

@@ -17,6 +17,7 @@ from dispatcher.market.queries.tracking import JobCouriers, ShownCourier
 from gig.v1 import job_pb2 as job_pb
 from services.runtime.clock import MarketClock
 from services.runtime.failures import Failures, Loop
+from services.worker.streams.eta_scores import EtaScores
 
 # --- Watches
 
@@ -71,6 +72,7 @@ class JobWatches:
         couriers: Returns the couriers of jobs, as clients see them.
         clock: The market's clock.
         wake: Called when a watch begins.
+        scores: Receives every changed job.
     """
 
     def __init__(
@@ -78,7 +80,9 @@ class JobWatches:
         couriers: Callable[[Collection[str]], Mapping[str, ShownCourier]],
         clock: MarketClock,
         wake: Callable[[], None],
+        scores: EtaScores,
     ) -> None:
+        self._scores = scores
         self._couriers = couriers
         self._clock = clock
         self._wake = wake
@@ -104,6 +108,7 @@ class JobWatches:
 
     def publish(self, job: job_pb.Job) -> None:
         """Send the changed job to its watchers."""
+        self._scores.score(job)
         watch = self._jobs.get(job.job_id)
         if watch is None:
             return
@@ -159,7 +164,8 @@ def _put(updates: Updates, update: JobUpdate | None) -> None:
 class CourierViews:
     """Adds the courier to the jobs that clients and operators see."""
 
-    def __init__(self, couriers: JobCouriers, clock: MarketClock, failures: Failures) -> None:
+    def __init__(self, couriers: JobCouriers, clock: MarketClock, failures: Failures, scores: EtaScores) -> None:
+        self._scores = scores
         self._couriers = couriers
         self._clock = clock
         self._failures = failures
@@ -167,7 +173,7 @@ class CourierViews:
     def get_views(self, job_ids: Collection[str], *, as_planned: bool = False) -> dict[str, ShownCourier]:
         """Return the current view of each job's courier, as JobCouriers does. Omit jobs without a courier."""
         try:
-            return self._couriers.track(job_ids, self._clock.now(), as_planned=as_planned)
+            views = self._couriers.track(job_ids, self._clock.now(), as_planned=as_planned)
         except Exception as error:  # a damaged job or courier can raise any exception
             if len(job_ids) > 1:
                 views = {}
@@ -177,6 +183,10 @@ class CourierViews:
 
             self._failures.report(Loop.WATCHES, error, "computing what the client sees")
             return {}
+
+        if not as_planned:
+            self._scores.add(views, self._clock.now())
+        return views
 
     def add_to(self, jobs: Iterable[job_pb.Job], *, with_position: bool = True, as_planned: bool = False) -> None:
         """Add the courier to each job of a response that has one, in place."""

@@ -70,6 +70,9 @@ SENTENCES = {
     oversight_pb.ATTENTION_KIND_PLANNED_LATE: (
         "{jobs}: the couriers online cannot be in time. Ask another courier to go online, or notify the client."
     ),
+    oversight_pb.ATTENTION_KIND_LATE_PICKUP: (
+        "{jobs}: {courier} is late for the pickup, so the client can cancel for free. Call, or reassign the job."
+    ),
     oversight_pb.ATTENTION_KIND_COURIER_WAITS: (
         "{jobs}: {courier} waits at a stop. Call the courier, or the person there."
     ),
@@ -123,7 +126,7 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
 
     # One item for each job: the most urgent one.
     listed_ids = {job_id for item in urgent_items for job_id in (item.subject, *item.job_ids)}
-    for item in _find_waits_for_people(sources):
+    for item in (*_find_waits_for_people(sources), *_find_late_pickups(sources)):
         if item.subject not in listed_ids:
             listed_ids.update(item.job_ids)
             yield item
@@ -189,6 +192,14 @@ def _find_stuck_jobs(sources: OverviewSources) -> Iterator[oversight_pb.Attentio
             subject=stuck.job_id,
             since=timestamp(stuck.since_us),
             sentence=stuck.sentence,
+        )
+
+
+def _find_late_pickups(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
+    kind = oversight_pb.ATTENTION_KIND_LATE_PICKUP
+    for job in sources.live_jobs.find_late_pickups(sources.runtime.clock.now()):
+        yield _build_jobs_item(
+            sources.runtime.market, kind, [job.job_id], job.courier_id, timestamp_us(job.assign_time)
         )
 
 
@@ -416,6 +427,7 @@ URGENCY = require_exhaustive(
         oversight_pb.ATTENTION_KIND_COURIER_WAITS: 4,
         oversight_pb.ATTENTION_KIND_AWAITS_COURIER: 6,
         oversight_pb.ATTENTION_KIND_STUCK_JOB: 4,
+        oversight_pb.ATTENTION_KIND_LATE_PICKUP: 4,
         oversight_pb.ATTENTION_KIND_UNCONFIRMED: 4,
         oversight_pb.ATTENTION_KIND_PROPOSAL: 5,
         oversight_pb.ATTENTION_KIND_LATE_JOB: 5,

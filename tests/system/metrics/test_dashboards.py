@@ -69,6 +69,8 @@ NO_SUCH_EVENTS = {
     "No contests decided in this period",
     "No second opinions yet, or all opinions are the same",
     "Not audited yet",
+    "No tracked jobs completed in this period",
+    "No traffic learned",
     "No audit result yet. An operator can get one by running `gig audit`.",
     "No failed requests in this period",
     "No router, or no jobs in this period",

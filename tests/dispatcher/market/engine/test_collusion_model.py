@@ -338,7 +338,10 @@ def test_the_known_ways_to_draw_money_gain_nothing_under_any_preset(
     )
     pair.cancel(0, 700)
     pair.teardown()
-    assert pair.reached["review_opened"]
+    if steps:
+        assert pair.reached["review_opened"]
+    else:  # a courier who never sets off has no pay to review
+        assert any(event.job_cancelled.came_no_nearer for event in pair.harness.log)
 
 
 # Two doors that are 250 m apart, and 4.25 km by road; and a place 320 m before the first.

@@ -2,26 +2,31 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
+from dispatcher.market import queries
+from dispatcher.market.queries.jobs import LatePickups
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.job_service_pb2 import CancelJobRequest, Pickup
 from tests.dispatcher.market.reviews.helpers import decision_of
-from tests.support.kit import HERE, north
+from tests.support.kit import HERE, intervention, north
 from tests.support.market.changes import accept, answer, quote
+from tests.support.market.operations import AGREED, BY, to
 from tests.support.phones import PhoneBench, with_sharing
 
 FEE = 500
 COMPENSATION = 300
 
 
-def market(*, shares: bool = False) -> PhoneBench:
+def market(*, shares: bool = False, free_cancellations: int = 3) -> PhoneBench:
     chosen = policy.load("plain")
     chosen.travel.straight_line.circuity = 1.0
+    chosen.client_limits.free_cancellations = free_cancellations
     del chosen.cancellations[:], chosen.pays[:]
     for fare in chosen.fares:
         chosen.pays.add(kind=fare.kind, base=COMPENSATION, per_km=100)
@@ -47,7 +52,7 @@ def test_one_short_drive_supports_the_compensation_of_one_job_only() -> None:
     bench = market(shares=True)
     jobs = ["first", "second"]
     for job_id in jobs:
-        bench.accept(job_id, kind="JOB_KIND_DELIVERY")
+        bench.accept(job_id, kind="JOB_KIND_DELIVERY", pickup=north(-600))
     bench.drive(north(-300), 60)
     bench.stay(1500)
     for job_id in jobs:
@@ -84,3 +89,80 @@ def test_the_client_sees_the_fee_of_a_postponement_first_and_can_read_why() -> N
     assert bench.balances() == (FEE, FEE)
     (released,) = [event.job_released for event in bench.log if event.HasField("job_released")]
     assert "counts as a cancellation" in decision_of(bench, released.decision_id, "ann").sentence
+
+
+def is_on_desk(bench: PhoneBench, desk: LatePickups | None = None) -> bool:
+    return bool(list((desk or LatePickups()).find(bench.market, ["job"], bench.now)))
+
+
+@pytest.mark.parametrize("kind", ["JOB_KIND_RIDE", "JOB_KIND_DELIVERY"])
+@pytest.mark.parametrize(
+    ("metres", "seconds", "pay", "fee"),
+    [(1300, 240, FEE, FEE), (1000, 600, COMPENSATION, 0), (0, 200, 0, FEE), (0, 330, 0, 0), (-1500, 240, 0, 0)],
+    ids=["on time", "in a jam", "parked", "parked for long", "driving away"],
+)
+def test_the_fee_follows_the_live_eta_and_the_pay_follows_the_approach(
+    kind: str, metres: int, seconds: int, pay: int, fee: int
+) -> None:
+    bench = market(free_cancellations=0)
+    bench.accept(pickup=north(2500), dropoff=north(9000), kind=kind)
+    bench.drive(north(metres), seconds)
+    assert is_on_desk(bench) == (not fee)
+
+    cancel(bench)
+
+    assert (bench.balances(), bench.held()) == ((pay, fee), 0)
+    (cancelled,) = [event.job_cancelled for event in bench.log if event.HasField("job_cancelled")]
+    assert ("no nearer" in decision_of(bench, cancelled.decision_id, "bo").sentence) == (not pay)
+    bench.check_replays()
+
+
+@given(st.lists(st.integers(-600, 600), min_size=1, max_size=14))
+def test_the_desk_is_alerted_exactly_when_the_client_can_cancel_for_free(steps_m: list[int]) -> None:
+    bench = market(free_cancellations=0)
+    bench.accept(pickup=north(2500), dropoff=north(9000))
+    desk = LatePickups()
+    for minute in range(len(steps_m)):
+        bench.drive(north(sum(steps_m[: minute + 1])), 60)
+        assert is_on_desk(bench, desk) == (not queries.cancellation_fee(bench.market, "job", bench.now))
+
+
+def test_a_phone_without_gps_is_late_only_after_the_announced_time_plus_the_tolerance() -> None:
+    bench = market()
+    bench.accept(pickup=north(2500), dropoff=north(9000))
+    bench.stay(90)
+
+    bench.now = bench.job().announced_pickup_time.ToMicroseconds() + 301 * SECOND
+    assert is_on_desk(bench)
+    bench.now -= 2 * SECOND
+    assert not is_on_desk(bench)
+    cancel(bench)
+    assert bench.balances() == (FEE, FEE)
+
+
+@pytest.mark.parametrize("kind", ["JOB_KIND_RIDE", "JOB_KIND_DELIVERY"], ids=["next ride", "tour"])
+def test_a_courier_who_is_held_up_on_an_earlier_job_is_late_but_still_compensated(kind: str) -> None:
+    bench = market(shares=kind == "JOB_KIND_DELIVERY")
+    bench.accept("first", kind=kind, dropoff=north(-2000))
+    bench.progress("PICKED_UP", "first")
+    bench.place(kind=kind, pickup=north(-3000), dropoff=north(-9000))
+    bench.do(intervention("assign_job", "job", assignment=to("bo", AGREED), **BY))
+    bench.drive(north(-1000), 180)
+    assert not is_on_desk(bench)
+
+    bench.stay(480)
+    assert is_on_desk(bench)
+    cancel(bench)
+    assert bench.balances() == (COMPENSATION, 0)
+
+
+def test_a_courier_who_waits_because_a_booking_is_not_due_yet_keeps_the_fee() -> None:
+    bench = market()
+    bench.place(pickup=north(1000), dropoff=north(9000), pickup_after=timestamp(bench.now + 590 * SECOND))
+    bench.do(intervention("assign_job", "job", assignment=to("bo", AGREED), **BY))
+    bench.stay(320)
+
+    assert bench.job().state == job_pb.JOB_STATE_ASSIGNED
+    assert not is_on_desk(bench)
+    cancel(bench)
+    assert bench.balances() == (FEE, FEE)

@@ -313,7 +313,14 @@ def test_the_platform_compensates_a_late_courier_who_has_set_out(share: float, p
     harness = accepted(at=NEAR)
     harness.drive(between(NEAR, HERE, share), 900)
     harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
-    assert (harness.balances(), harness.held()) == ((paid, 0), 300 - paid)
+    assert (harness.balances(), harness.held()) == ((paid, 0), 0)
+
+
+def test_the_compensation_of_a_late_courier_without_gps_is_held_for_review() -> None:
+    harness = accepted(at=NEAR)
+    harness.now += 900 * SECOND
+    harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+    assert (harness.balances(), harness.held()) == ((0, 0), 300)
 
 
 # --- Floors

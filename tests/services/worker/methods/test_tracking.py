@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
+from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
@@ -117,6 +118,35 @@ async def test_the_link_of_a_parcel_never_has_the_sender_s_door_the_price_or_a_p
             field.name for part in (view, view.courier) for field, _ in part.ListFields() if field.number >= 600
         ]
         assert str(SHOP[0]) not in str(view)
+
+
+async def test_the_link_says_when_the_position_is_stale(delivery) -> None:
+    await delivery.place()
+    await delivery.assign()
+    assert not (await delivery.track()).courier.is_position_stale
+
+    delivery.wait(121 * SECOND)
+    assert (await delivery.track()).courier.is_position_stale
+
+
+async def test_a_shown_eta_is_scored_once_by_the_time_that_remained(pool) -> None:
+    registry = CollectorRegistry()
+    host = market_host(pool, registry=registry)
+    await host.start()
+    delivery = Delivery(host)
+    await delivery.place()
+    await delivery.pick_up()
+
+    eta_s = host.courier_views.get_views(["job"])["job"].courier.expected_dropoff_time.seconds
+    await delivery.track()
+    delivery.wait(200 * SECOND)
+    await delivery.step(courier_pb.PROGRESS_STEP_COMPLETED)
+    end_s = (await delivery.track()).end_time.seconds
+
+    labels = {"market": host.market_id, "remaining": "2-5 min"}
+    assert registry.get_sample_value("gig_live_eta_error_seconds_count", labels) == 1
+    assert registry.get_sample_value("gig_live_eta_error_seconds_sum", labels) == eta_s - end_s
+    await host.stop()
 
 
 async def test_the_key_of_one_job_opens_no_other(delivery) -> None:

@@ -1,0 +1,228 @@
+"""Compute ETAs from a courier's latest GPS fix. Tracking, cancellation fees and the desk all use the same ones."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+
+import numpy as np
+
+from dispatcher.core.times import SECOND, timestamp_us
+from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.parameters import position_limit_us
+from dispatcher.market.job_model.schedule import compute_legs_us
+from dispatcher.market.job_model.stops import FIRST, StopKey, to_stop_key
+from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel import plans
+from dispatcher.market.travel.disclosure import DisclosedPosition, disclose_position
+from dispatcher.market.travel.etas import (
+    add_later_jobs_delay,
+    compute_departure_us,
+    compute_etas_us,
+    eta_to_timestamp,
+)
+from dispatcher.market.travel.speeds import get_nominal_pace, get_travel_model
+from geo.positions.presence import Sightings
+from geo.travel.models import great_circle_m, scalar_great_circle_m
+from geo.units import Floats, Point
+from gig.v1 import job_pb2 as job_pb
+
+# A courier within this many metres of a stop is at that stop.
+AT_STOP_M = 150.0
+# An older position is stale, even if the policy still accepts it for matching.
+MAX_POSITION_AGE_US = 120 * SECOND
+# A smaller change in distance can be GPS error, and a smaller delay can be rounding.
+MIN_APPROACH_M = 100.0
+MIN_DELAY_US = 60 * SECOND
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class View:
+    """The courier of one job, as its client may see them.
+
+    Attributes:
+        job: The job.
+        position: The position that the client may see.
+        seen_us: The time of the position.
+        stops: The courier's plan.
+        passed: How many of these stops lie behind the courier.
+        there_us: Since when they are at the next stop, if it needs no report; otherwise 0.
+        as_planned: Whether the view is for an operator.
+    """
+
+    job: job_pb.Job
+    position: DisclosedPosition
+    seen_us: int
+    stops: list[StopKey]
+    passed: int
+    there_us: int
+    as_planned: bool
+
+
+def build_view(
+    state: MarketState,
+    job: job_pb.Job,
+    here: Point,
+    seen_us: int,
+    get_trail: Callable[[int], Sightings],
+    *,
+    as_planned: bool,
+) -> View:
+    """Return the view of a courier who was last seen ``here``. ``get_trail`` takes the courier's number."""
+    stops = [to_stop_key(stop) for stop in state.couriers[job.courier_id].plan]
+    passed = 0
+    there_us = 0
+    if optional_count := plans.count_optional_stops(state, state.couriers[job.courier_id].plan):
+        clock = state.clocks[job.courier_id]
+        trail = get_trail(state.courier_index[job.courier_id]).without_rough()
+        route = [clock.position, *(state.visit(stop).point for stop in stops[: optional_count + 1])]
+        passed = count_passed_stops(route, trail, clock.counted_until_us, here)
+        if passed < optional_count:
+            there_us = _find_arrival_us(route[passed + 1], trail, clock.counted_until_us)
+
+    if as_planned:
+        position = DisclosedPosition(here, 0, is_coarse=False)
+    else:
+        is_next = bool(stops) and stops[passed].job_id == job.job_id
+        position = disclose_position(state, job.courier_id, job.job_id, here, is_next=is_next)
+
+    return View(
+        job=job,
+        position=position,
+        seen_us=seen_us,
+        stops=stops,
+        passed=passed,
+        there_us=there_us,
+        as_planned=as_planned,
+    )
+
+
+def compute_live_etas_us(state: MarketState, view: View, legs_us: list[int], now_us: int) -> dict[StopKey, int]:
+    """Return when each open stop of the job is served. ``legs_us`` has the driving time to each stop ahead."""
+    job_id = view.job.job_id
+    driver = state.couriers[view.job.courier_id]
+    start_us = compute_departure_us(state, driver, view.seen_us)
+    visits = list(map(state.visit, view.stops[view.passed :]))
+    all_times_us = [now_us] * view.passed
+    all_times_us += compute_etas_us(state, driver.courier_id, visits, legs_us, start_us, now_us, there_us=view.there_us)
+
+    times_us = {stop: at_us for stop, at_us in zip(view.stops, all_times_us, strict=True) if stop.job_id == job_id}
+    if state.job_rules.shares_en_route and not view.as_planned:
+        waits = state.learned.delays.stops.get(state.courier_index[driver.courier_id], ())
+        spare_s = next((wait.spare_s for wait in waits if wait.job_id == job_id), 0)
+        times_us = add_later_jobs_delay(state, times_us, spare_s, now_us)
+    return times_us
+
+
+def is_stale(state: MarketState, seen_us: int, now_us: int) -> bool:
+    """Return whether a position is too old to say where the courier is now."""
+    return now_us - seen_us > min(position_limit_us(state.policy), MAX_POSITION_AGE_US)
+
+
+# --- Late pickups
+
+
+def estimate_pickup_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
+    """Return how far the pickup ETA that the client sees is behind the announced time, or 0 if that is unknown.
+
+    The ETA counts from the time of the latest fix, so a phone that sends nothing adds no delay.
+    """
+    phones = state.phones
+    if phones is None or job.state != lifecycle.ASSIGNED or not job.HasField("announced_pickup_time"):
+        return 0
+
+    courier_id = job.courier_id
+    fix = phones.seen(courier_id)
+    if fix is None or fix.time_us < state.clocks[courier_id].counted_until_us:  # it predates this leg
+        return 0
+
+    here = fix.latitude, fix.longitude
+    view = build_view(state, job, here, fix.time_us, lambda _number: phones.trail(courier_id), as_planned=False)
+    visits = [state.visit(stop) for stop in view.stops[view.passed :]]
+    pace = get_nominal_pace(state, courier_id, now_us)
+    legs_us = compute_legs_us(get_travel_model(state, courier_id), view.position.point, visits, now_us, pace)
+    eta_us = compute_live_etas_us(state, view, legs_us, now_us).get(state.visits[job.job_id][FIRST].key, 0)
+    return max(eta_us - timestamp_us(job.announced_pickup_time), 0) if eta_to_timestamp(eta_us, now_us) else 0
+
+
+def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: int) -> bool:
+    """Return whether GPS shows that a courier has lost time without approaching their next stop since accepting a job.
+
+    This uses exact positions, so it must not affect what the client pays. ``delay_us`` is the estimated pickup delay.
+    """
+    phones = state.phones
+    if phones is None or delay_us < MIN_DELAY_US or (fix := phones.seen(job.courier_id)) is None:
+        return False
+
+    # A courier who was not late at their last fix may have set off since, with a navigation app in the foreground.
+    tolerance_us = state.get_job_policy(job).jobs.late_tolerance.ToMicroseconds()
+    if is_stale(state, fix.time_us, now_us) and delay_us <= tolerance_us:
+        return False
+
+    clock = state.clocks[job.courier_id]
+    assigned_us = timestamp_us(job.assign_time)
+    if clock.position_us > assigned_us:  # they have since been working on another job
+        return False
+
+    # The logged position may have been out of date, so also consider the first fix after the acceptance.
+    goal = state.visit(state.couriers[job.courier_id].plan[0]).point
+    first_m = _measure_distances_m(phones.trail(job.courier_id).since(assigned_us), goal)[:1]
+    start_m = float(first_m.max(initial=scalar_great_circle_m(*clock.position, *goal)))
+    latest_fixes = fix, state.position_for_pay(job.courier_id, fix) or fix
+    remaining_m = min(scalar_great_circle_m(latest.latitude, latest.longitude, *goal) for latest in latest_fixes)
+    return remaining_m > max(start_m - MIN_APPROACH_M, AT_STOP_M)
+
+
+# --- Intermediate stops
+
+
+def count_passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: Point) -> int:
+    """Return how many intermediate stops of a route a courier has passed.
+
+    Apps need not report these stops. A stop is passed if the trail leads to it and away again, or if the courier is
+    clearly on a later leg. The trail has gaps, so the radius of a stop grows by half the distance between two updates.
+
+    Args:
+        route: The start, the intermediate stops and the end.
+        trail: The courier's recent positions.
+        since_us: When the courier began the route.
+        here: The courier's current position.
+    """
+    positions = np.array([trail.latitudes, trail.longitudes])
+    previous_positions = np.hstack([positions[:, :1], positions[:, :-1]])
+    steps_m = great_circle_m(*positions, *previous_positions)
+
+    # Find the stops that the trail has reached, and how near it came to each.
+    nearest_m = []
+    for stop in route[1:-1]:
+        metres = _measure_distances_m(trail, stop)
+        is_near = (metres < AT_STOP_M + steps_m / 2) & (trail.times_us >= since_us)
+        if not is_near.any():
+            break
+        nearest_m.append(metres[is_near].min())
+        since_us = trail.times_us[is_near][0]
+
+    # A stop is not passed while the courier is still near it.
+    passed = len(nearest_m)
+    while passed and scalar_great_circle_m(*route[passed], *here) < nearest_m[passed - 1] + AT_STOP_M:
+        passed -= 1
+
+    # Take the first of the remaining legs that fits the position about as well as the best one.
+    detours_m = [
+        scalar_great_circle_m(*start, *here) + scalar_great_circle_m(*here, *end) - scalar_great_circle_m(*start, *end)
+        for start, end in pairwise(route[passed:])
+    ]
+    max_detour_m = min(detours_m) + 2 * AT_STOP_M
+    return passed + next(leg for leg, metres in enumerate(detours_m) if metres <= max_detour_m)
+
+
+def _find_arrival_us(stop: Point, trail: Sightings, since_us: int) -> int:
+    """Return since when the trail has stayed at a stop, but not before ``since_us``; 0 if it ends elsewhere."""
+    away_us = trail.times_us[_measure_distances_m(trail, stop) >= AT_STOP_M].max(initial=since_us)
+    there_us = trail.times_us[trail.times_us > away_us]
+    return int(there_us[0]) if there_us.size else 0
+
+
+def _measure_distances_m(trail: Sightings, stop: Point) -> Floats:
+    return great_circle_m(trail.latitudes, trail.longitudes, *np.array([stop]).T)

@@ -1,0 +1,56 @@
+"""Score the live ETAs that clients were shown. They are kept only in memory, until the courier reaches the stop."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from math import inf
+
+from dispatcher.core.times import SECOND, timestamp_us
+from dispatcher.market.job_model.lifecycle import COMPLETED, HELD
+from dispatcher.market.job_model.stops import FIRST, LAST, ready_us
+from dispatcher.market.queries.tracking import ShownCourier
+from gig.v1 import job_pb2 as job_pb
+
+# The label for ETAs that were shown up to this many seconds before the arrival.
+REMAINING = {120: "0-2 min", 300: "2-5 min", 900: "5-15 min", inf: "over 15 min"}
+# An app that polls often does not count more than others.
+SAMPLE_EVERY_S = 60
+
+
+class EtaScores:
+    """Calls ``observe`` with the label of the remaining time and the absolute error in seconds, for each sample."""
+
+    def __init__(self, observe: Callable[[str, float], None]) -> None:
+        self._observe = observe
+        # By job and rank of the stop: when an ETA was shown and what it was, in Unix seconds.
+        self._samples: dict[tuple[str, int], list[tuple[int, int]]] = {}
+
+    def add(self, views: Mapping[str, ShownCourier], now_us: int) -> None:
+        """Sample each job's pickup ETA or, after the pickup, its drop-off ETA."""
+        now_s = now_us // SECOND
+        for job_id, view in views.items():
+            pickup_s = view.courier.expected_pickup_time.seconds
+            eta_s = pickup_s or view.courier.expected_dropoff_time.seconds
+            samples = self._samples.setdefault((job_id, FIRST if pickup_s else LAST), [])
+            if eta_s and (not samples or now_s - samples[-1][0] >= SAMPLE_EVERY_S):
+                samples.append((now_s, eta_s))
+
+    def score(self, job: job_pb.Job) -> None:
+        """Score the samples of a job that was completed, and discard those of one that otherwise lost its courier."""
+        if job.state in HELD:
+            return
+
+        for rank in (FIRST, LAST):
+            samples = self._samples.pop((job.job_id, rank), [])
+            if job.state != COMPLETED:
+                continue
+
+            stop = job.stops[rank]
+            ended_us = timestamp_us(stop.end_time)
+            # An ETA includes any wait until the stop can be served.
+            opens_us = min(max(ready_us(job), timestamp_us(stop.after)), ended_us)
+            actual_s = max(timestamp_us(stop.arrive_time) or ended_us, opens_us) // SECOND
+            for shown_s, eta_s in samples:
+                if shown_s <= actual_s:
+                    label = next(label for max_s, label in REMAINING.items() if actual_s - shown_s <= max_s)
+                    self._observe(label, abs(eta_s - actual_s))
