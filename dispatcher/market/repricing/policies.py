@@ -68,7 +68,8 @@ def list_unevaluated(current: Policy, proposed: Policy) -> list[str]:
         fill_in(policy)
     parameters = [parameter for parameter, *_ in diff_policies(*policies)]
 
-    for name in ("fares", "pays"):  # without a tariff, a kind of job can no longer be ordered
-        if {tariff.kind for tariff in getattr(current, name)} - {tariff.kind for tariff in getattr(proposed, name)}:
-            parameters.append(name)
-    return parameters
+    def get_kinds(policy: Policy, name: str) -> set[int]:
+        return {tariff.kind for tariff in getattr(policy, name)}
+
+    # Without a tariff, a kind of job can no longer be ordered.
+    return parameters + [name for name in ("fares", "pays") if get_kinds(current, name) - get_kinds(proposed, name)]

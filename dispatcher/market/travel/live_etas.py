@@ -126,7 +126,7 @@ def is_stale(state: MarketState, seen_us: int, now_us: int) -> bool:
 def estimate_pickup_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
     """Return how far the pickup ETA that the client sees is behind the announced time, or 0 if that is unknown.
 
-    The ETA counts from the time of the latest fix, so a phone that sends nothing adds no delay.
+    The ETA counts from the time of the latest fix, so a phone that sends nothing adds no delay until that ETA is due.
     """
     phones = state.phones
     if phones is None or job.state != lifecycle.ASSIGNED or not job.HasField("announced_pickup_time"):
@@ -157,7 +157,7 @@ def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: i
 
     # A courier who was not late at their last fix may have set off since, with a navigation app in the foreground.
     tolerance_us = state.get_job_policy(job).jobs.late_tolerance.ToMicroseconds()
-    if is_stale(state, fix.time_us, now_us) and delay_us <= tolerance_us:
+    if is_stale(state, fix.time_us, now_us) and estimate_pickup_delay_us(state, job, fix.time_us) <= tolerance_us:
         return False
 
     clock = state.clocks[job.courier_id]
