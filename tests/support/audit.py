@@ -73,7 +73,6 @@ def simulate(*features: str, seed: int = 1, count: int = 900) -> tuple[pl.DataFr
                 "pay_minor_units": round(pay),
                 "fare_minor_units": round(fare + surcharge / 0.75),
                 "surcharge_minor_units": surcharge,
-                "minimum_top_up_minor_units": round(top_up),
                 "surge_percent": surge,
                 "trip_distance_metres": metres,
                 "trip_duration_s": metres / rng.uniform(5, 7),

@@ -1,21 +1,24 @@
-"""`gig audit` reads tables and traces, and reports invalid cells by row and column."""
+"""`gig audit` reads tables and traces, and skips and counts invalid rows."""
 
 from __future__ import annotations
 
 import json
+import re
 from pathlib import Path
 
 import polars as pl
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 from typer.testing import CliRunner
 
 from gig import research
-from services.audit.report import draw_audits
+from services.audit.report import build_audit_sections, draw_audits
 from services.cli.main import app
+from services.metrics.audit_tests import AUDIT_TESTS
+from tests.sizes import costly
 from tests.support.audit import simulate
-from tests.support.generated_archives import generated_archive
+from tests.support.generated_archives import generated_archive, generated_work
 
 
 def run_json(*arguments: object) -> object:
@@ -39,20 +42,87 @@ def test_shuffled_csv_files_their_export_and_python_give_the_same_result(tmp_pat
     assert "Simulated:" not in page
 
 
-def test_each_plot_has_the_title_of_its_own_test() -> None:
-    result = research.audit(simulate("noise", count=400)[0])
+def test_each_interval_has_the_title_of_its_own_test() -> None:
+    offers, candidates = simulate("noise", count=400)
+    result = research.audit(offers, candidates=candidates)
 
-    figure = draw_audits({"": result}).figure
+    intervals, couriers = draw_audits({"": result})
 
-    for trace, finding in zip(figure.data, result.findings.values(), strict=True):
-        subplot = int(trace.xaxis.removeprefix("x") or 1)
-        assert figure.layout.annotations[subplot - 1].text == finding.test.title
+    drawn = {title: x for trace in intervals.figure.data for title, x in zip(trace.y, trace.x, strict=True)}
+    assert drawn == {test.title: result.findings[test.name].effect or 0 for test in AUDIT_TESTS}
+    assert list(couriers.figure.data[0].x) == result.courier_pay
 
 
-def test_a_workers_archive_supports_only_the_take_rate_test(tmp_path: Path) -> None:
+def test_a_workers_archive_is_described_with_its_tips_but_not_tested(tmp_path: Path) -> None:
     (tmp_path / "ann.zip").write_bytes(generated_archive(4, 330))
-    findings = research.audit(tmp_path / "ann.zip").findings
-    assert [name for name, finding in findings.items() if finding.effect is not None] == ["rising_take_rate"]
+    work = generated_work(4, 330)
+    tips = 200 * len(work.pays)
+
+    result = research.audit(tmp_path / "ann.zip")
+
+    overall = result.description.overall
+    assert overall["trips"] == len(work.pays)
+    assert overall["take_rate"] == pytest.approx(1 - sum(work.pays) / sum(work.fares))
+    assert overall["tip_share"] == pytest.approx(tips / (sum(work.pays) + tips))
+    assert all("declined offers" in finding.summary for finding in result.findings.values())
+
+
+LAYOUT = """
+currency = "EUR"
+time_zone = "Europe/Paris"
+time_format = "%d/%m/%Y %H:%M"
+distance_unit = "mi"
+duration_unit = "min"
+columns = {make_time = "Day", pay_with_tip = "Total Pay", tip = "Extra", distance = "Miles", duration = "Minutes"}
+"""
+
+
+@pytest.mark.parametrize("name", ["trips.layout.toml", "other.toml"])
+def test_a_layout_maps_column_names_and_units(name: str, tmp_path: Path) -> None:
+    trips = tmp_path / "trips.csv"
+    trips.write_text("Day;Total Pay;Extra;Miles;Minutes;Car\n04/03/2026 18:30;12,50 €;2,50;5;20;red\n", "utf-8")
+    with pytest.raises(research.TraceError, match="--layout"):
+        research.audit(trips)
+    (tmp_path / name).write_text(LAYOUT)
+
+    result = research.audit(trips, layout=tmp_path / name if name == "other.toml" else None)
+
+    facts = [text for _, text in result.description.list_facts()]
+    assert facts == ["1", "€10.00", "€10.00", "€1.24", "€30.00", "20.0 %"]
+    assert str(result.start) == "2026-03-04 17:30:00+00:00"
+    assert result.notes == ["Columns of offers that were not used: car."]
+
+
+COLUMNS = simulate(count=1)[0].columns
+CELLS = st.sampled_from(["", "0", "soon", "-1", "inf", "NaN", "1e300", "1e9", "12,50", "0001-01-01"])
+
+
+@costly()
+@given(
+    st.sets(st.sampled_from([name for name in COLUMNS if name != "pay_minor_units"])),
+    st.dictionaries(st.tuples(st.integers(0, 349), st.sampled_from(COLUMNS[1:])), CELLS, min_size=5, max_size=40),
+)
+@example(set(COLUMNS) - {"pay_minor_units"}, {(0, "pay_minor_units"): ""})
+def test_every_row_is_used_or_counted_whatever_is_missing_or_invalid(
+    absent: set[str], cells: dict[tuple[int, str], str]
+) -> None:
+    offers, candidates = simulate("noise", count=350)
+    offers = offers.cast(pl.String)
+    for position, text in cells.items():
+        offers[position] = text
+
+    result = research.audit(offers.drop(absent), candidates=None if "offer_id" in absent else candidates)
+
+    skipped = sum(map(int, re.findall(r"Skipped (\d+) of 350 rows of offers", str(result))))
+    assert skipped <= len(cells)
+    assert result.offers + skipped == 350
+    if "outcome" in absent:
+        assert result.description.overall["trips"] + sum(result.description.excluded.values()) == result.offers
+    else:
+        for finding in result.findings.values():
+            assert finding.offers + sum(finding.excluded.values()) == result.offers
+    assert json.dumps(result.as_data(), allow_nan=False)
+    assert build_audit_sections(result)
 
 
 @given(
@@ -63,11 +133,16 @@ def test_a_workers_archive_supports_only_the_take_rate_test(tmp_path: Path) -> N
 def test_an_invalid_cell_is_reported_with_its_row_and_column(column: str, text: str, row: int) -> None:
     offers = simulate(count=5)[0].cast(pl.String)
     offers[row, column] = text
-    with pytest.raises(research.TraceError, match=f"offers: row {row + 1}: {column} '{text}' must be"):
-        research.audit(offers)
+
+    result = research.audit(offers)
+
+    (note,) = result.notes
+    assert note.startswith(f"Skipped 1 of 5 rows of offers: {column} must be")
+    assert note.endswith(f"(row {row + 1} has '{text}').")
+    assert result.offers == 4
 
 
 def test_candidates_must_include_the_recipient() -> None:
     offers, candidates = simulate(count=5)
-    with pytest.raises(research.TraceError, match="no row for the courier who received the offer"):
+    with pytest.raises(research.TraceError, match="must have a row for the courier who received the offer"):
         research.audit(offers, candidates=candidates.join(offers, on=["offer_id", "courier_id"], how="anti"))

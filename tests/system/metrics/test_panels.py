@@ -188,12 +188,12 @@ def test_a_bucket_is_found_however_its_edge_is_spelled(edge: str, tmp_path: Path
 
 
 @pytest.mark.parametrize(
-    ("verdict", "shown"), [(1, {"effect": 3, "99% interval from": 2, "to": 4}), (2, {"at most": 4})]
+    ("verdict", "shown"), [(1, {"effect": -3, "interval from": -4, "to": -2}), (2, {"at most": 4})]
 )
 def test_an_audit_tile_shows_the_interval_or_the_upper_bound(verdict: int, shown: Json, tmp_path: Path) -> None:
-    labels = 'market="m", test="personalised_pay"'
+    labels = 'market="m", test="pay:courier"'
     series = {f"gig_audit_verdict{{{labels}}}": f"{verdict}+0x10"}
-    for bound, value in (("low", 2), ("estimate", 3), ("high", 4)):
+    for bound, value in (("low", -4), ("estimate", -3), ("high", -2)):
         series[f'gig_audit_effect{{{labels}, bound="{bound}"}}'] = f"{value}+0x10"
 
     samples = {legend: {"{}": value} for legend, value in (shown | {"verdict": verdict}).items()}

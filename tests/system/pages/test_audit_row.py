@@ -15,12 +15,12 @@ from tests.system.in_process import new_database, serving
 from tests.system.pages.charts import find_panel
 
 FINDINGS = (
-    {"test": "personalised_pay", "verdict": "AUDIT_VERDICT_FOUND", "effect": 5.21, "low": 4, "high": 6.4},
-    {"test": "pay_by_acceptance", "verdict": "AUDIT_VERDICT_NOT_FOUND", "effect": -1, "low": -2, "high": -0.5},
-    {"test": "rising_take_rate", "verdict": "AUDIT_VERDICT_NOT_FOUND", "effect": 0, "low": -0.7, "high": 0.7},
-    {"test": "priority_by_rating", "verdict": "AUDIT_VERDICT_FOUND"},
-    {"test": "priority_by_acceptance", "verdict": "AUDIT_VERDICT_TOO_LITTLE_DATA", "effect": 9, "low": -60, "high": 78},
-    {"test": "decline_penalty", "verdict": "AUDIT_VERDICT_TOO_LITTLE_DATA"},
+    {"test": "pay:courier", "verdict": "AUDIT_VERDICT_FOUND", "effect": 5.21, "low": 4, "high": 6.4},
+    {"test": "pay:acceptance_rate", "verdict": "AUDIT_VERDICT_NOT_FOUND", "effect": -1, "low": -2, "high": -0.5},
+    {"test": "offers:decline_streak", "verdict": "AUDIT_VERDICT_NOT_FOUND", "effect": 0, "low": -0.7, "high": 0.7},
+    {"test": "offers:rating", "verdict": "AUDIT_VERDICT_FOUND"},
+    {"test": "offers:acceptance_rate", "verdict": "AUDIT_VERDICT_TOO_LITTLE_DATA", "effect": 9, "low": -60, "high": 78},
+    {"test": "offers:just_declined", "verdict": "AUDIT_VERDICT_TOO_LITTLE_DATA"},
 )
 
 
@@ -54,10 +54,10 @@ async def test_a_new_audit_result_appears_for_operators_and_representatives(
         await expect(row.locator(".card:visible")).to_have_count(len(FINDINGS))
         await expect(row).to_contain_text("The audit ran 2 h")
         await expect(pay).to_contain_text("5.2 % standard deviation")
-        await expect(pay).to_contain_text("99% interval: 4.0 to 6.4 %")
-        await expect(find_panel(page, "Rising take rate")).to_contain_text("at most 0.7 points")
-        await expect(find_panel(page, "Pay by acceptance")).to_contain_text("at most 0.0 %")
-        await expect(find_panel(page, "Penalty for declining").locator("strong")).to_have_text("Too little data")
+        await expect(pay).to_contain_text("Confidence interval: 4.0 to 6.4 %")
+        await expect(find_panel(page, "Offers after two declines")).to_contain_text("at most 0.7 s")
+        await expect(find_panel(page, "Pay by acceptance")).to_contain_text("at most 2.0 %")
+        await expect(find_panel(page, "Offers after a decline").locator("strong")).to_have_text("Too little data")
 
         await page.set_viewport_size({"width": 360, "height": 800})
         assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")

@@ -262,8 +262,10 @@ async def test_the_audit_the_announcement_and_the_open_ride_carry_over(directory
         announced = (await operator.call(GetPolicyRequest())).announced
         await complete_the_ride(directory, operator, cy)
 
-    served = [MessageToDict(finding) for finding in audit.findings if finding.test != "rising_take_rate"]
-    assert served == [finding for finding in expected["audit"]["findings"] if finding["test"] != "rising_take_rate"]
+    tests = ("pay:courier", "pay:acceptance_rate", "offers:rating", "offers:acceptance_rate", "offers:just_declined")
+    kept = [finding for finding in expected["audit"]["findings"] if finding["test"] != "rising_take_rate"]
+    renamed = [finding | {"test": test} for finding, test in zip(kept, tests, strict=True)]
+    assert [MessageToDict(finding) for finding in audit.findings] == renamed
     assert audit.create_time.ToJsonString() == expected["audit"]["create_time"]
 
     assert announced.policy.pays[0].per_km == 125

@@ -7,6 +7,7 @@ from unittest.mock import Mock, patch
 
 from prometheus_client import CollectorRegistry
 
+from dispatcher.log.sql import query
 from gig.client import AsyncOperatorClient
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.audit import results, run_audit
@@ -46,21 +47,47 @@ async def test_an_audit_of_the_last_seven_days_reaches_the_gauges_and_a_represen
 
         # Two offers give no estimate, so supply one.
         audit = run_audit(observations)
-        found = replace(audit.findings["personalised_pay"], verdict=results.Verdict.FOUND, effect=5, low=4, high=6)
-        await store_audit(store, replace(audit, findings={**audit.findings, "personalised_pay": found}))
+        found = replace(audit.findings["pay:courier"], verdict=results.Verdict.FOUND, effect=5, low=4, high=6)
+        await store_audit(store, replace(audit, findings={**audit.findings, "pay:courier": found}))
         await host.audit.work()
         with patch("services.worker.host.stored_audit.query", return_value="SELECT FROM missing_table"):
             await host.audit.work()  # a database error keeps the result
 
         assert 0 <= read_gauge("gig_audit_age_seconds") < 600
-        assert read_gauge("gig_audit_verdict", test="personalised_pay") == 1
-        assert read_gauge("gig_audit_verdict", test="decline_penalty") == 3
+        assert read_gauge("gig_audit_verdict", test="pay:courier") == 1
+        assert read_gauge("gig_audit_verdict", test="offers:just_declined") == 3
         for bound, value in (("estimate", 5), ("low", 4), ("high", 6)):
-            assert read_gauge("gig_audit_effect", test="personalised_pay", bound=bound) == value
-            assert read_gauge("gig_audit_effect", test="decline_penalty", bound=bound) is None
+            assert read_gauge("gig_audit_effect", test="pay:courier", bound=bound) == value
+            assert read_gauge("gig_audit_effect", test="offers:just_declined", bound=bound) is None
 
         token = WALLET.token("representative", "rita")
         async with AsyncOperatorClient(f"127.0.0.1:{served.market.port}", "rita", token) as rita:
             findings = (await rita.call(transparency_pb.GetMarketMeasuresRequest())).audit.findings
         assert [finding.test for finding in findings] == list(audit.findings)
         assert (findings[0].verdict, findings[0].effect) == (transparency_pb.AUDIT_VERDICT_FOUND, 5)
+
+
+async def test_a_result_of_0_5_0_loses_its_take_rate_verdict_and_its_effects_in_other_units(coop, pool) -> None:
+    found = transparency_pb.AUDIT_VERDICT_FOUND
+    stored = transparency_pb.AuditSummary()
+    for test in ("personalised_pay", "rising_take_rate", "decline_penalty"):
+        stored.findings.add(test=test, verdict=found, effect=5, low=4, high=6)
+
+    async with coop() as served:
+        host = served.market.host
+        database = host.database.store.database
+        await database.execute(query("save_audit_summary"), host.market_id, stored.SerializeToString())
+        await host.audit.work()
+
+        metrics = ServiceCollector(lambda: [ScrapedMarket(host, Mock(rounds_failed=0))], pool).collect()
+        tests = {metric.name: {sample.labels.get("test") for sample in metric.samples} for metric in metrics}
+        token = WALLET.token("representative", "rita")
+        async with AsyncOperatorClient(f"127.0.0.1:{served.market.port}", "rita", token) as rita:
+            findings = (await rita.call(transparency_pb.GetMarketMeasuresRequest())).audit.findings
+
+    assert tests["gig_audit_verdict"] == {"pay:courier", "offers:just_declined"}
+    assert tests["gig_audit_effect"] == {"pay:courier"}
+    assert list(findings) == [
+        transparency_pb.AuditFinding(test="pay:courier", verdict=found, effect=5, low=4, high=6),
+        transparency_pb.AuditFinding(test="offers:just_declined", verdict=found),
+    ]
