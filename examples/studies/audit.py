@@ -15,7 +15,7 @@ from functools import partial
 from multiprocessing import get_context
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Any, NamedTuple
 
 import polars as pl
 from rich.console import Console
@@ -25,7 +25,8 @@ from gig import research
 from gig.research import practices
 
 START = datetime(2026, 3, 4, 8, tzinfo=UTC)
-BEHAVIOUR = f"lively+{Path(__file__).with_suffix('.toml')}"
+# Every market has two groups and tips. They are placebos unless a practice uses them.
+BEHAVIOUR = f"lively+tips+{Path(__file__).with_suffix('.toml')}"
 CONFOUNDERS = ("surge", "noise", "vehicles", "shifts", "selective")
 # The features of each market. A pay practice and a dispatch practice share a replay, to save time.
 HONEST_MARKETS = {
@@ -42,17 +43,37 @@ OTHER_HONEST_MARKETS = {
     "parcels": ("parcels", "surge", "vehicles", "shifts"),
 }
 UNFAIR_MARKETS = {
-    f"{pay} + {matcher}": (*CONFOUNDERS, pay, matcher)
-    for pay, matcher in (
+    " + ".join(planted): (*CONFOUNDERS, *planted)
+    for planted in (
         ("personalised_pay", "priority_by_rating"),
         ("pay_by_acceptance", "decline_penalty"),
-        ("rising_take_rate", "priority_by_acceptance"),
+        ("pay_by_group", "priority_by_acceptance"),
+        ("tip_offset",),
     )
 }
 MARKETS = HONEST_MARKETS | OTHER_HONEST_MARKETS | UNFAIR_MARKETS
-# If half of the couriers earn 90 % and the others 100 %, the standard deviation is 5/95 of the mean.
-PAY_EFFECTS = {"personalised_pay": 100 * 5 / 95, "pay_by_acceptance": 3.0, "rising_take_rate": 4.0}
-DISPATCH_EFFECTS = {"priority_by_rating": 60.0, "priority_by_acceptance": 60.0, "decline_penalty": 100.0}
+
+
+class Truth(NamedTuple):
+    """The test that should find a practice, and its true effect if that is the same in every run."""
+
+    test: str
+    effect: float | None = None
+
+
+PAY_PRACTICES = {
+    # If half of the couriers earn 90 % and the others 100 %, the standard deviation is 5/95 of the mean.
+    "personalised_pay": Truth("pay:courier", 100 * 5 / 95),
+    "pay_by_acceptance": Truth("pay:acceptance_rate"),
+    "pay_by_group": Truth("pay:group", -10),
+    "tip_offset": Truth("pay:tip_minor_units"),
+}
+DISPATCH_PRACTICES = {
+    "priority_by_rating": Truth("offers:rating", 60),
+    "priority_by_acceptance": Truth("offers:acceptance_rate", 60),
+    "decline_penalty": Truth("offers:just_declined"),
+}
+PRACTICES = PAY_PRACTICES | DISPATCH_PRACTICES
 
 
 def write_day(folder: Path, features: Collection[str], seed: str, jobs: int, couriers: int, hours: float) -> Path:
@@ -84,7 +105,7 @@ def write_day(folder: Path, features: Collection[str], seed: str, jobs: int, cou
 
 def set_pay(features: Collection[str], draw: random.Random, offer: practices.PayProblem) -> int:
     """Apply the market's pay practice, its van tariff and its random noise, if it has them."""
-    practice = next((name for name in PAY_EFFECTS if name in features), None)
+    practice = next((name for name in PAY_PRACTICES if name in features), None)
     pay: float = getattr(practices, practice)(offer) if practice else offer.pay
     if "van tariff" in features and offer.vehicle == "van":
         pay += 100 + 0.03 * offer.metres
@@ -123,7 +144,7 @@ def build_variant(features: Collection[str], seed: str) -> research.Variant:
         "market",
         research.load_policy(preset, changes),
         pay=partial(set_pay, features, random.Random(f"pay {seed}")),
-        matcher=next((name for name in DISPATCH_EFFECTS if name in features), None),
+        matcher=next((name for name in DISPATCH_PRACTICES if name in features), None),
         behaviour=answer_selectively if "selective" in features else None,
     )
 
@@ -149,25 +170,50 @@ def run(market: str, seed: int, jobs: int = 800, couriers: int = 60, hours: floa
 
 
 def format_tables(rows: pl.DataFrame) -> str:
-    """Return Markdown tables of the detections and the false alarms."""
+    """Return Markdown tables of the detections, the other findings in unfair markets, and the false alarms."""
     lines = [
-        "| Practice | Found | True effect | Median estimate | Intervals covering the true effect |",
-        "|---|---|---|---|---|",
+        "| Practice | Test | Found | Median estimate | True effect | Intervals covering it |",
+        "|---|---|---|---|---|---|",
+        *(format_detections(rows, practice) for practice in PRACTICES),
     ]
-    for test, truth in (PAY_EFFECTS | DISPATCH_EFFECTS).items():
-        runs = rows.filter(pl.col("market").str.contains(test), test=test)
-        found = len(runs.filter(verdict="found"))
-        covered = len(runs.filter(pl.lit(truth).is_between("low", "high")))
-        median = runs.select(pl.median("effect")).item()
-        lines.append(f"| `{test}` | {found} of {len(runs)} | {truth:.1f} | {median:.1f} | {covered} of {len(runs)} |")
 
-    lines += ["", "| Honest market | Runs flagged | Tests with too little data |", "|---|---|---|"]
+    lines += ["", "| Unfair market | Other findings |", "|---|---|"]
+    for market in UNFAIR_MARKETS:
+        planted = [PRACTICES[practice].test for practice in market.split(" + ")]
+        others = rows.filter(~pl.col("test").is_in(planted), market=market)
+        lines.append(f"| {market} | {format_findings(others)} |")
+
+    lines += ["", "| Honest market | Runs flagged | Findings | Tests with too little data |", "|---|---|---|---|"]
     for market in HONEST_MARKETS | OTHER_HONEST_MARKETS:
         tests = rows.filter(market=market)
-        flagged = tests.filter(verdict="found")["seed"].n_unique()
-        undecided = len(tests.filter(verdict="too little data"))
-        lines.append(f"| {market} | {flagged} of {tests['seed'].n_unique()} | {undecided} of {len(tests)} |")
+        flagged = f"{tests.filter(verdict='found')['seed'].n_unique()} of {tests['seed'].n_unique()}"
+        undecided = f"{len(tests.filter(verdict='too little data'))} of {len(tests)}"
+        lines.append(f"| {market} | {flagged} | {format_findings(tests)} | {undecided} |")
     return "\n".join(lines)
+
+
+def format_detections(rows: pl.DataFrame, practice: str) -> str:
+    """Return the table row of one practice."""
+    test, truth = PRACTICES[practice]
+    unit = "%" if practice in PAY_PRACTICES else "s"
+    runs = rows.filter(pl.col("market").str.contains(practice), test=test)
+    median = runs.select(pl.median("effect")).item()
+
+    cells = [f"`{practice}`", f"`{test}`", f"{len(runs.filter(verdict='found'))} of {len(runs)}"]
+    cells.append("–" if median is None else f"{median:.1f} {unit}")
+    if truth is None:
+        cells += ["–", "–"]
+    else:
+        covered = runs.filter(pl.lit(truth).is_between("low", "high"))
+        cells += [f"{truth:.1f} {unit}", f"{len(covered)} of {len(runs)}"]
+    return f"| {' | '.join(cells)} |"
+
+
+def format_findings(rows: pl.DataFrame) -> str:
+    """List the tests that found something in one market, such as "`pay:courier` in 2 of 7"."""
+    counts = rows.filter(verdict="found")["test"].value_counts().sort("test")
+    runs = rows["seed"].n_unique()
+    return ", ".join(f"`{test}` in {count} of {runs}" for test, count in counts.iter_rows()) or "none"
 
 
 def main() -> None:
@@ -177,7 +223,7 @@ def main() -> None:
     out = parser.parse_args().out
     out.mkdir(parents=True, exist_ok=True)
 
-    plan = ((OTHER_HONEST_MARKETS, 2), (HONEST_MARKETS, 7), (UNFAIR_MARKETS, 10))
+    plan = ((OTHER_HONEST_MARKETS, 2), (HONEST_MARKETS, 4), (UNFAIR_MARKETS, 6))
     runs = [(market, seed) for markets, seeds in plan for market in markets for seed in range(1, seeds + 1)]
     with ProcessPoolExecutor(mp_context=get_context("spawn")) as pool:
         results = track(pool.map(run, *zip(*runs, strict=True)), "Auditing", len(runs), console=Console(stderr=True))
