@@ -42,6 +42,7 @@ from services.worker.host.live_jobs import LiveJobs
 from services.worker.host.log_writer import LogWriter, StallTimer
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.memory import Database, Memory, Readings
+from services.worker.host.order_outcomes import OrderOutcomes
 from services.worker.host.projector import Projector
 from services.worker.host.pushes import Pushes
 from services.worker.host.readiness import Readiness, moved_error
@@ -138,6 +139,7 @@ class MarketHost:
 
         self.sessions = Sessions()
         self.activity = Activity()
+        self.order_outcomes = OrderOutcomes(clock.now)
         self.pushes = Pushes(lambda: self.market, self.database, clock, allow_private=allow_private)
         self.positions = Positions(
             market=lambda: self.market,

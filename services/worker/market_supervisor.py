@@ -35,6 +35,7 @@ from services.runtime.warm_process import WarmProcess
 from services.worker.dispatch.loops import Dispatch
 from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.host import devices
+from services.worker.host.order_outcomes import ORDER_METHODS
 from services.worker.host.responses import Recipient, finish, record_accesses
 from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
 from services.worker.methods.access_service import AccessService
@@ -158,6 +159,12 @@ class MarketWorker:
             return (await self._edge_methods[call.method](call)).SerializeToString()
 
         self._runtime.sign_outs.check(call.caller)
+        if call.method not in ORDER_METHODS:
+            return await self._run_handler(call)
+        with self._host.order_outcomes.observe(call.request.client_id):
+            return await self._run_handler(call)
+
+    async def _run_handler(self, call: Call[Any]) -> bytes:
         await self._addresses.locate(call)
         method = self._list_page if call.method in _PAGED_METHODS else self._methods[call.method]
         return await self._finish_response(call, await method(call))

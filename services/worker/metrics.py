@@ -19,6 +19,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1.types_pb2 import VehicleType
 from services.ingest.intake import JUMP, STALE
 from services.worker.dispatch.loops import Dispatch
+from services.worker.host.order_outcomes import MAX_CLIENTS
 from services.worker.market_host import MarketHost
 from services.worker.views import attention
 
@@ -162,6 +163,20 @@ def _read_traffic_factors(market: ScrapedMarket) -> dict[str, float]:
 
 
 FAMILIES = (
+    _Family(
+        CounterMetricFamily,
+        "gig_orders_rejected",
+        "Quotes and orders that the market rejected, by error reason",
+        lambda market: market.host.order_outcomes.rejections,
+        "reason",
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_ordering_clients",
+        f"The last {MAX_CLIENTS} clients to request a quote or order within an hour, by their latest result",
+        lambda market: market.host.order_outcomes.count_clients(),
+        "result",
+    ),
     _Family(
         GaugeMetricFamily,
         "gig_traffic_factor",

@@ -1,0 +1,49 @@
+"""Count rejected quotes and orders, so that alerts can tell one client's mistakes from a market-wide problem."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from dispatcher.core.errors import DispatchError, MarketUnavailable
+from dispatcher.core.times import HOUR_US
+
+ORDER_METHODS = frozenset({"JobService/QuoteJob", "JobService/PlaceJob"})
+MAX_CLIENTS = 20
+
+
+class OrderOutcomes:
+    """A market's rejections by error reason, and the latest result for each of its most recent clients."""
+
+    def __init__(self, now_us: Callable[[], int]) -> None:
+        self.rejections: Counter[str] = Counter()
+        self._now_us = now_us
+        # Oldest first. The keys are hashes, so that no client ID outlives an erasure.
+        self._latest: dict[int, tuple[int, str]] = {}
+
+    @contextmanager
+    def observe(self, client_id: str) -> Iterator[None]:
+        """Record whether the block accepts or rejects a client's request."""
+        try:
+            yield
+        except MarketUnavailable:  # outages have their own alert, and clients retry
+            raise
+        except DispatchError as error:
+            self.rejections[error.reason] += 1
+            self._remember(client_id, "rejected")
+            raise
+        self._remember(client_id, "accepted")
+
+    def count_clients(self) -> dict[str, int]:
+        """Count the remembered clients of the last hour by their latest result."""
+        since_us = self._now_us() - HOUR_US
+        results = [result for time_us, result in self._latest.values() if time_us > since_us]
+        return {result: results.count(result) for result in ("accepted", "rejected")}
+
+    def _remember(self, client_id: str, result: str) -> None:
+        key = hash(client_id)
+        self._latest.pop(key, None)
+        self._latest[key] = (self._now_us(), result)
+        if len(self._latest) > MAX_CLIENTS:
+            del self._latest[next(iter(self._latest))]
