@@ -30,7 +30,7 @@ from services.runtime.disks import register_disks
 from services.runtime.market_settings import resolve_market_settings
 from services.runtime.metrics import make_process_registry
 from services.runtime.process import stop_event, switch_threads_often, write_ready_file
-from services.runtime.settings import Settings, is_local
+from services.runtime.settings import Settings, SettingsError, is_local
 from services.runtime.tasks import end_tasks, run_unless_stopped
 from services.worker.host import devices
 from services.worker.host.sign_outs import wall_us
@@ -123,6 +123,11 @@ class Server:
                 self._prometheus = EmbeddedPrometheus(self._settings, port)
                 # The markets read its alerts as they read those of an operator's own.
                 self._settings = self._settings.model_copy(update={"prometheus_url": self._prometheus.url})
+            elif self._settings.alertmanager:
+                raise SettingsError(
+                    "alertmanager applies only to the embedded Prometheus: set run_prometheus = true without "
+                    "prometheus_url, or remove alertmanager and configure alerting in your own Prometheus"
+                )
             await self._run_with_database()
 
     async def _run_with_database(self) -> None:

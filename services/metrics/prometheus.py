@@ -80,10 +80,12 @@ class ScrapeTarget:
     Attributes:
         address: The host and port of a server, or the URL of an edge, which lists all processes of its cluster.
         page: The URL of the web pages, if they have another address.
+        alertmanager: The host and port of the Alertmanager that receives alerts about this target.
     """
 
     address: str
     page: str = ""
+    alertmanager: str | None = None
 
     @property
     def url(self) -> str:
@@ -100,6 +102,8 @@ def build_config(target: ScrapeTarget, interval: str) -> dict[str, Any]:
     config["rule_files"] = [str(package_dir / name) for name in config["rule_files"]]
     labels = {"page": target.url}
     config["global"] = {"scrape_interval": interval, "evaluation_interval": interval, "external_labels": labels}
+    if target.alertmanager:
+        config["alerting"] = {"alertmanagers": [{"static_configs": [{"targets": [target.alertmanager]}]}]}
 
     scrape = config["scrape_configs"][0]
     if "://" in target.address:  # an edge, which lists the processes of its cluster
@@ -179,6 +183,8 @@ RESTART_PAUSE_S = 0.5
 MAX_RESTART_PAUSE_S = 300.0
 # The pause after an installation has failed.
 INSTALL_PAUSE_S = 3600.0
+# A server counts as hung once its event loop has left a request for metrics unanswered for this long.
+MAX_STALE_S = 30.0
 
 
 @contextmanager
@@ -194,8 +200,8 @@ class MetricsPort(ThreadingHTTPServer):
     """A port from which Prometheus reads a server's metrics, without TLS and tokens. Create it in the event loop.
 
     Prometheus waits no longer than its interval, so a busy server would have no samples at all. Therefore a thread
-    responds, with the previous values if the event loop has no new ones after ``patience_s`` seconds. The page is
-    empty until ``is_ready`` returns true.
+    responds, with the previous values if the event loop has no new ones after ``patience_s`` seconds. After
+    MAX_STALE_S, scrapes fail instead. The page is empty until ``is_ready`` returns true.
     """
 
     def __init__(
@@ -207,6 +213,7 @@ class MetricsPort(ThreadingHTTPServer):
         self._is_ready = is_ready
         self._loop = asyncio.get_running_loop()
         self._rendering: Future[None] | None = None
+        self._requested_s = 0.0
         self._page = (b"", "text/plain")
         Thread(target=self.serve_forever, args=(CHECK_EVERY_S,), daemon=True).start()
 
@@ -215,11 +222,15 @@ class MetricsPort(ThreadingHTTPServer):
         self.server_close()
 
     def read_page(self, accept: str) -> tuple[bytes, str]:
-        """Return the newest metrics and their content type. ``accept``: the header Accept."""
+        """Return the newest metrics and their content type for an Accept header. Raises TimeoutError if hung."""
         if self._rendering is None or self._rendering.done():
+            self._requested_s = monotonic()
             self._rendering = asyncio.run_coroutine_threadsafe(self._render(accept), self._loop)
         with suppress(TimeoutError, CancelledError):
             self._rendering.result(self._patience_s)
+
+        if not self._rendering.done() and monotonic() - self._requested_s >= MAX_STALE_S:
+            raise TimeoutError
         return self._page
 
     async def _render(self, accept: str) -> None:
@@ -231,9 +242,16 @@ class _MetricsHandler(BaseHTTPRequestHandler):
     server: MetricsPort
 
     def do_GET(self) -> None:
-        body, content_type = self.server.read_page(self.headers.get("Accept", ""))
+        try:
+            body, content_type = self.server.read_page(self.headers.get("Accept", ""))
+            status = 200
+        except TimeoutError:
+            body = b"the event loop is not responding\n"
+            content_type = "text/plain"
+            status = 503
+
         with suppress(ConnectionError):  # Prometheus has given up
-            self.send_response_only(200)
+            self.send_response_only(status)
             self.send_header("Content-Type", content_type)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
@@ -246,6 +264,7 @@ class EmbeddedPrometheus:
     def __init__(self, settings: Settings, port: int) -> None:
         self.port = port
         self.url = f"http://127.0.0.1:{port}"
+        self._alertmanager = settings.alertmanager
         self._folder = settings.data_dir / FOLDER
         self._interval_s = FAST_INTERVAL_S if settings.clock_speed > 1 else INTERVAL_S
         self._clock = SharedClock(settings.clock_file, settings.clock_speed) if settings.clock_file else None
@@ -267,7 +286,7 @@ class EmbeddedPrometheus:
         status.url = ""
 
         with MetricsPort(registry, patience_s=self._interval_s / 3, is_ready=self._is_warm) as metrics_port:
-            target = ScrapeTarget(f"127.0.0.1:{metrics_port.server_port}", page)
+            target = ScrapeTarget(f"127.0.0.1:{metrics_port.server_port}", page, self._alertmanager)
             while True:
                 program = await _wait_for_program(status)
                 began_s = monotonic()

@@ -7,10 +7,11 @@ from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from enum import StrEnum, auto
+from importlib.metadata import version
 from time import perf_counter
 
 from aiohttp import web
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Info, ProcessCollector
 from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
@@ -129,9 +130,11 @@ async def measure_loop_lag(histogram: Histogram) -> None:
 
 
 def make_process_registry() -> CollectorRegistry:
-    """Return a registry that has the CPU time, memory and open files of this process."""
+    """Return a registry that has the version, CPU time, memory and open files of this process."""
     registry = CollectorRegistry()
     ProcessCollector(registry=registry)
+    build = Info("gig_build", "The installed version of gig-dispatch", registry=registry)
+    build.info({"version": version("gig-dispatch")})
     return registry
 
 

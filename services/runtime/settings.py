@@ -77,6 +77,7 @@ def default_data_dir() -> Path:
 
 
 ADDRESS = r"^(\[[0-9a-fA-F:]+\]|[^:\s]*):[0-9]{1,5}$"
+REMOTE_ADDRESS = r"^(\[[0-9a-fA-F:]+\]|[A-Za-z0-9._-]+):[1-9][0-9]{0,4}$"
 MARKET = r"^[A-Za-z0-9._-]{1,64}$"
 # Names of processes are parts of NATS subjects, which dots and spaces would divide.
 NAME = r"^[A-Za-z0-9_-]{1,64}$"
@@ -89,6 +90,7 @@ UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 PATTERNS = {
     LIFETIME: "must be a time such as 30m, 12h or 7d",
     ADDRESS: "must be host:port, for example 127.0.0.1:50051 or [::1]:50051",
+    REMOTE_ADDRESS: "must be host:port without a scheme or path, for example 127.0.0.1:9093",
     MARKET: "must be 1 to 64 letters, digits or ._-",
     NAME: "must be 1 to 64 letters, digits, _ or -",
     PERSON: "must be up to 128 letters, digits or ._:@-",
@@ -286,6 +288,7 @@ def _check_distinct(names: tuple[str, ...]) -> tuple[str, ...]:
 
 
 Address = Annotated[str, Field(pattern=ADDRESS), AfterValidator(_check_port)]
+RemoteAddress = Annotated[str, Field(pattern=REMOTE_ADDRESS), AfterValidator(_check_port)]
 # The pages and services that settings can open to callers without a token.
 Public = Literal["health", "reflection", "metrics", "live"]
 MarketIds = Annotated[
@@ -541,6 +544,11 @@ class Settings(BaseSettings):
         False,
         description="Run Prometheus in data_dir unless prometheus_url is set. It is installed from conda-forge if "
         "necessary.",
+    )
+    alertmanager: RemoteAddress | None = Field(
+        None,
+        description="Address (host:port) of the Alertmanager that receives the embedded Prometheus's alerts, such as "
+        "127.0.0.1:9093. Requires run_prometheus.",
     )
     allow_private_endpoints: bool = Field(
         False,

@@ -172,6 +172,7 @@ WORKER_SETTINGS = (
     "clock_start",
     "clock_file",
     "run_prometheus",
+    "alertmanager",
     *ATTENTION,
 )
 

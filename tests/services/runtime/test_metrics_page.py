@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from importlib.metadata import version
 
 from prometheus_client import CollectorRegistry
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from services.runtime.metrics import render_metrics
+from services.runtime.metrics import make_process_registry, render_metrics
 
 
 class Calls(Collector):
@@ -27,3 +28,7 @@ async def test_metrics_are_read_on_the_event_loop_and_calls_are_served_between_t
     registry.register(Calls())
     body, _ = await render_metrics(registry, "")
     assert [line for line in body.decode().splitlines() if not line.startswith("#")] == ["first 0.0", "second 1.0"]
+
+
+def test_every_process_exports_its_version() -> None:
+    assert make_process_registry().get_sample_value("gig_build_info", {"version": version("gig-dispatch")}) == 1

@@ -13,6 +13,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from logging.handlers import QueueHandler
 from pathlib import Path
+from urllib.error import HTTPError
 
 import psutil
 import pytest
@@ -21,7 +22,7 @@ from prometheus_client import CollectorRegistry, Gauge
 
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.metrics import prometheus
-from services.runtime.metrics import NoPrometheus, PrometheusStatus
+from services.runtime.metrics import NoPrometheus, PrometheusStatus, serve_status
 from services.runtime.settings import Settings
 from services.runtime.tasks import end_tasks
 from tests.support.tools import require_program
@@ -84,6 +85,39 @@ async def test_a_busy_server_responds_with_its_previous_values() -> None:
             while b"jobs %d.0" % count not in await asyncio.to_thread(read):
                 pass
             assert b"jobs %d.0" % count in read()  # this call blocks the event loop
+
+
+def read_status(url: str, timeout_s: float | None = None) -> int:
+    try:
+        response = urllib.request.urlopen(url, timeout=timeout_s)
+    except HTTPError as error:
+        response = error
+    with response:
+        return int(response.status)
+
+
+async def test_a_hung_server_fails_its_scrapes_until_it_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s = 0.0
+    monkeypatch.setattr(prometheus, "monotonic", lambda: now_s)
+
+    with prometheus.MetricsPort(CollectorRegistry(), patience_s=0.01) as port:
+        url = f"http://127.0.0.1:{port.server_port}/metrics"
+        assert read_status(url) == 200  # the event loop is blocked until the next await
+
+        now_s += prometheus.MAX_STALE_S
+        assert [read_status(url), read_status(url)] == [503, 503]
+
+        while await asyncio.to_thread(read_status, url) != 200:
+            pass
+
+
+async def test_a_hung_server_does_not_answer_its_readiness_check() -> None:
+    async with serve_status("127.0.0.1:0", CollectorRegistry(), lambda: True) as port:
+        url = f"http://127.0.0.1:{port}/readyz"
+        with pytest.raises(OSError, match="timed out"):
+            read_status(url, timeout_s=0.05)  # this call blocks the event loop
+
+        assert await asyncio.to_thread(read_status, url) == 200
 
 
 async def test_a_simulation_has_no_metrics_until_its_warm_up_ends() -> None:
