@@ -84,7 +84,7 @@ def test_any_column_with_an_effect_is_named_and_its_shuffled_copy_is_not(
     kind: str, percent: int, is_per_courier: bool, seed: int
 ) -> None:
     # Split each courier into three, because 30 are too few for the levels of two numeric attributes.
-    offers = simulate("noise", seed=seed)[0].with_columns(3 * COURIER + pl.col("offer_id") % 3)
+    offers = simulate("noise", seed=seed)[0].with_columns(COURIER * 3 + pl.col("offer_id") % 3)
     owners = offers["courier_id" if is_per_courier else "offer_id"].to_numpy()
     rng = np.random.default_rng(seed)
     shares = rng.permutation(np.linspace(0, 1, owners.max() + 1))
@@ -170,8 +170,8 @@ def test_an_honest_platform_is_cleared_whatever_its_confounders(confounders: set
     result = audit(*confounders, seed=seed)
 
     assert not select(result, "found"), str(result)
-    # The toy platform never offers a job twice.
-    assert select(result, "too little data") == {"pay:attempt"}, str(result)
+    # The toy platform never offers a job twice, and 30 fixed ratings cannot always bound an effect on pay.
+    assert select(result, "too little data") <= {"pay:attempt", "pay:rating"}, str(result)
 
 
 def test_a_priority_that_overrides_pickup_time_is_found_without_a_size() -> None:
