@@ -188,13 +188,13 @@ def _build_thresholds(limit: Limit | None) -> dashboard.ThresholdsConfig:
 
 
 def _build_alert_table(panel: Panel) -> table.Panel:
-    """Return a table with a row for each firing alert, which links to the operator's page of its market."""
+    """Return a table with a row for each firing alert, which links to its section of the runbook."""
     (expr,) = panel.queries.values()
     target = prometheus.Dataquery().expr(expr).ref_id("A").instant().format(PromQueryFormat.TABLE)
 
     options = {"include": {"names": list(ALERT_COLUMNS)}}
     order = {name: index for index, name in enumerate(ALERT_COLUMNS)}
-    link = {"title": "Open the dispatch desk", "url": "${page}/?market=${__data.fields.Market}", "targetBlank": True}
+    link = {"title": "Open the runbook", "url": "${page}/runbook#${__data.fields.Alert}", "targetBlank": True}
 
     return (
         table.Panel()

@@ -164,6 +164,12 @@ def _read_traffic_factors(market: ScrapedMarket) -> dict[str, float]:
 
 FAMILIES = (
     _Family(
+        GaugeMetricFamily,
+        "gig_jobs_overdue",
+        "Jobs that have waited over 15 min for a courier, and longer than their time windows allow",
+        _single_value(lambda host: queries.count_overdue_jobs(host.market, host.clock.now())),
+    ),
+    _Family(
         CounterMetricFamily,
         "gig_orders_rejected",
         "Quotes and orders that the market rejected, by error reason",

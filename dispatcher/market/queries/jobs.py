@@ -44,6 +44,9 @@ from gig.v1.courier_service_pb2 import Meeting, PickupWait
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.snapshot_pb2 import InterruptedJob
 
+# The alert JobsWaitLong has the same limit.
+OVERDUE_US = 900 * SECOND
+
 # The desk learns that the courier of a pinned job is offline this long before the job's lead time.
 MISSING_NOTICE_US = 15 * 60 * SECOND
 
@@ -138,6 +141,14 @@ def find_longest_waits(market: Market, count: int, before_us: int) -> list[tuple
             wait_starts.append((since_us, job_id))
 
     return heapq.nsmallest(count, wait_starts)
+
+
+def count_overdue_jobs(market: Market, now_us: int) -> int:
+    """Count the jobs that have waited long for a courier, except those whose time windows let them wait longer."""
+    state = market.state
+    jobs = (state.jobs[job_id] for job_id in unassigned_jobs(market))
+    waiting = (job for job in jobs if due_pickup_us(job) + OVERDUE_US < now_us)
+    return sum(can_wait_until_us(job, state.job_rules) < now_us for job in waiting)
 
 
 def unserved_bookings(market: Market, now_us: int) -> Iterator[tuple[job_pb.Job, int]]:

@@ -22,6 +22,9 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 LIVE_STATES = ("quoted", "scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
 FINAL_STATES = ("completed", "cancelled", "expired", "failed", "quote_expired", "quote_cancelled")
 WAITING_STATES = {"queued", "offered"}
+# A cancellation after a shorter wait counts as a change of plan rather than as poor service.
+MIN_ABANDONED_UNASSIGNED_S = 120
+MIN_ABANDONED_ASSIGNED_S = 600
 
 CHECKS = value_names(transparency_pb.PlausibilityCheck)
 CHECK_NAMES = tuple(name for number, name in CHECKS.items() if number)
@@ -36,10 +39,18 @@ ROUND_RESULTS = ("solved", "fallback", "overtaken", "held", "bundled", "truncate
 
 @dataclass(slots=True)
 class ClientWaits:
-    """Seconds from when a job is due to its acceptance, and to its pickup."""
+    """Seconds from when a job is due to its acceptance, and to its pickup, and the number of waits given up."""
 
     accept: Histogram = field(default_factory=Histogram)
     pickup: Histogram = field(default_factory=Histogram)
+    abandoned: int = 0
+
+    @on("job_cancelled")
+    def add_cancelled(self, body: events_pb.JobCancelled, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        min_wait_s = MIN_ABANDONED_ASSIGNED_S if body.courier_id else MIN_ABANDONED_UNASSIGNED_S
+        if job.state != "quoted" and job.compute_wait_s(records.now_us) >= min_wait_s:
+            self.abandoned += 1
 
     @on("offer_answered")
     def add_accepted(self, body: events_pb.OfferAnswered, records: Records) -> None:
@@ -87,6 +98,12 @@ declare_market_metrics(
         "Jobs ended, by final state",
         lambda reading: to_samples(reading.records.jobs_ended, always=FINAL_STATES),
         {"state": ", ".join(FINAL_STATES)},
+    ),
+    counter(
+        "gig_jobs_abandoned",
+        f"Jobs cancelled after a wait of at least {MIN_ABANDONED_UNASSIGNED_S} s, "
+        f"or {MIN_ABANDONED_ASSIGNED_S} s if a courier had accepted",
+        lambda reading: to_sample(reading[ClientWaits].abandoned),
     ),
     histogram(
         "gig_wait_for_accept_seconds",

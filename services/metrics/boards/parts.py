@@ -219,8 +219,8 @@ stack = _PanelBuilder(PanelKind.STACK)
 
 def build_alerts_panel(title: str, markets: str) -> Panel:
     """Return a list of the firing alerts whose market matches a regular expression, or that have no market."""
-    query = f'ALERTS{{alertstate="firing", market=~"{markets}|"}}'
-    text = "See the dispatch desk for what each alert means and how to respond."
+    query = f'ALERTS{{alertstate="firing", severity!="none", market=~"{markets}|"}}'
+    text = "Each alert links to the runbook, which explains what it means and how to respond."
     return Panel(
         kind=PanelKind.ALERTS,
         title=title,

@@ -240,7 +240,7 @@ LAGS = Row(
             Unit.COUNT,
             current("gig_standby_lag_events"),
             empty="The market has no standby",
-            limit=Limit(10_000, "StandbyBehind"),
+            limit=Limit(10_000, "MarketWithoutStandby"),
         ),
         lines(
             "Change feed lag",

@@ -11,7 +11,7 @@ groups:
           (commanded_time|courier_time|log_age|unpaid_time)_seconds|\
           (net_fares|pay|surge)_minor|\
           (expected_time_error|wait_for_accept|wait_for_pickup)_seconds_(count|sum)|wait_for_pickup_seconds_bucket|\
-          (courier_distance_metres|job_multipliers|jobs_ended|jobs_placed|jobs_surged|promises|rounds)_total|\
+          (courier_distance_metres|job_multipliers|jobs_(abandoned|ended|placed|surged)|promises|rounds)_total|\
           (contests|decisions|nudges_sent|offers|offers_made|reviews|reviews_meaningful)_total|\
           (progress_flags|ratings|ratings_excluded|ratings_with_consequence)_total\
           )'}, 'metric', '$1', '__name__', '(.+)'))"
@@ -19,6 +19,33 @@ groups:
         expr: >-
           sum by (market) (delta(gig:totals{metric="gig_unpaid_time_seconds"}[1h]))
           / sum by (market) (delta(gig:totals{metric="gig_courier_time_seconds"}[1h]))
+      # Deliveries wait instead of expiring, so overdue jobs count as well as lost ones.
+      - record: gig:jobs_unserved:30m
+        expr: >-
+          sum by (market) (delta(gig:totals{metric="gig_jobs_ended_total", state=~"expired|failed"}[30m]))
+          + sum by (market) (delta(gig:totals{metric="gig_jobs_abandoned_total"}[30m]))
+          + max by (market) (gig_jobs_overdue)
+      - record: gig:jobs_unserved:ratio30m
+        expr: >-
+          gig:jobs_unserved:30m / (
+          gig:jobs_unserved:30m
+          + sum by (market) (delta(gig:totals{metric="gig_jobs_ended_total", state="completed"}[30m])) > 0)
+      - record: gig:jobs_completed:1h
+        expr: sum by (market) (delta(gig:totals{metric="gig_jobs_ended_total", state="completed"}[1h]))
+      # Only pay per job counts, because the other lines do not move with the fares of the same hour.
+      - record: gig:pay_share:ratio1h
+        expr: >-
+          sum by (market) (delta(gig:totals{metric="gig_pay_minor", line!~"tip|wages|top_up|adjustment"}[1h]))
+          / (sum by (market) (delta(gig:totals{metric="gig_net_fares_minor"}[1h])) > 0)
+          and gig:jobs_completed:1h >= 5
+      # Leaving out the time under alert keeps a pay cut from becoming the baseline for a week.
+      - record: gig:pay_share:usual
+        expr: gig:pay_share:ratio1h unless on (market) ALERTS{alertname="PayShareFell"}
+      # The latest known share is used, so that a night without jobs does not look like a recovery.
+      - record: gig:pay_share:fall
+        expr: >-
+          1 - last_over_time(gig:pay_share:ratio1h[3d])
+          / (quantile_over_time(0.5, gig:pay_share:usual[7d] offset 30m) > 0)
   - name: gig_automation
     rules:
       - record: gig:explanation_coverage:ratio

@@ -51,7 +51,7 @@ function listAlerts(series) {
       "li",
       {},
       labels.severity === "critical" ? badge(gettext("critical"), "bad") : badge(gettext("warning"), "warn"),
-      el("span", { lang: "en" }, name),
+      el("a", { lang: "en", href: `/runbook#${labels.alertname}` }, name),
       el("span", { class: "quiet" }, [labels.market, labels.process].filter(Boolean).join(", ")),
     );
   });

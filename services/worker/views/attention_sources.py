@@ -143,7 +143,10 @@ class FiringAlerts:
             self._read_task = None
 
     def _is_firing_here(self, alert: Mapping[str, Any]) -> bool:
-        """Return whether an alert is firing, and is not about another market."""
+        """Return whether an alert is firing, reports a problem, and is not about another market."""
+        if alert["labels"].get("severity") == "none":
+            return False
+
         market_id = self._sources.runtime.market_id
         return bool(alert["state"] == "firing" and alert["labels"].get("market", market_id) == market_id)
 
@@ -153,7 +156,7 @@ class FiringAlerts:
         since = Timestamp()
         since.FromJsonString(alert["activeAt"])
 
-        texts = [notes.get(name, "").rstrip(".") for name in ("summary", "description", "people", "action")]
+        texts = [notes.get(name, "").rstrip(".") for name in ("summary", "description")]
         name = str(labels["alertname"])
         fields = labels | notes
         label_parts = [part for label in sorted(labels.items()) for part in label]

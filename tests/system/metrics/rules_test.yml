@@ -68,6 +68,6 @@ tests:
       - {series: 'gig_edge_market_served{market="n", process="edge-1"}', values: '1+0x10'}
     promql_expr_test:
       - eval_time: 5m
-        expr: ALERTS{alertstate="firing", alertname="MarketWithoutWorker"}
+        expr: ALERTS{alertstate="firing", alertname="MarketNotAccepting"}
         exp_samples:
-          - {labels: 'ALERTS{alertname="MarketWithoutWorker", alertstate="firing", market="m", severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="MarketNotAccepting", alertstate="firing", market="m", severity="critical"}', value: 1}

@@ -69,9 +69,9 @@ def test_every_dashboard_marks_events_and_links_to_the_operators_page() -> None:
         assert "${page}/?market=${market}" in [link["url"] for link in board["links"]]
 
 
-def test_the_list_of_alerts_links_each_to_its_market() -> None:
+def test_the_list_of_alerts_links_each_to_the_runbook() -> None:
     (override,) = TITLED["Firing alerts"]["fieldConfig"]["overrides"]
-    assert override["properties"][0]["value"][0]["url"] == "${page}/?market=${__data.fields.Market}"
+    assert override["properties"][0]["value"][0]["url"] == "${page}/runbook#${__data.fields.Alert}"
 
 
 def test_no_two_panels_share_a_title() -> None:

@@ -5,12 +5,16 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+from itertools import accumulate
 from pathlib import Path
 from typing import Any
 
 import pytest
 import yaml
+from aiohttp import web
+from aiohttp.test_utils import TestClient, TestServer
 
+from services.edge.pages import assets
 from services.metrics.boards import BOARDS
 from tests.support.tools import require_program
 
@@ -50,8 +54,100 @@ def replica(process: str, state: str) -> str:
     return f'gig_market_replicas{{{M}, process="{process}", state="{state}"}} 1+0x300'
 
 
-# Alert -> minutes, series that make it fire after this time, and similar series that do not.
-FIRES: dict[str, tuple[int, list[str], list[str]]] = {
+def standby(lag: int) -> list[str]:
+    lag_series = f'gig_standby_lag_events{{{M}, process="worker-2"}} {lag}+0x300'
+    return [replica("worker-1", "serving"), replica("worker-2", "standby"), lag_series]
+
+
+def total(*phases: tuple[int, float]) -> str:
+    """Return the values of a total, given the minutes and the growth per minute of each phase."""
+    steps = [growth for minutes, growth in phases for _ in range(minutes)]
+    return " ".join(str(int(value)) for value in accumulate(steps, initial=0))
+
+
+def jobs(abandoned: str = "0x300", overdue: int = 0, **ended: str) -> list[str]:
+    states = {"completed": "0x300", "expired": "0x300"} | ended
+    return [
+        *(f'gig_jobs_ended_total{{{M}, state="{state}"}} {values}' for state, values in states.items()),
+        *counters(jobs_abandoned=abandoned),
+        f"gig_jobs_overdue{{{M}}} {overdue}x300",
+    ]
+
+
+def clients(**results: int) -> list[str]:
+    return [f'gig_ordering_clients{{{M}, result="{result}"}} {count}x300' for result, count in results.items()]
+
+
+def pay(*phases: tuple[int, float, int], version: int = 2) -> list[str]:
+    """Return 90 min in which jobs pay 80 of a fare of 100, then phases of (minutes, jobs per minute, pay per job)."""
+    phases = ((90, 1, 80), *phases)
+    fares = total(*((minutes, rate * 100) for minutes, rate, _ in phases))
+    paid = total(*((minutes, rate * amount) for minutes, rate, amount in phases))
+    return [
+        *jobs(completed=total(*((minutes, rate) for minutes, rate, _ in phases))),
+        f"gig_net_fares_minor{{{M}}} {fares}",
+        f'gig_pay_minor{{{M}, line="base"}} {paid}',
+        f"gig_policy_version{{{M}}} 1x90 {version}x900",
+    ]
+
+
+def unpaid(percent: int, jobs_per_minute: float) -> list[str]:
+    times = [f"gig_unpaid_time_seconds{{{M}}} 0+{percent}x300", f"gig_courier_time_seconds{{{M}}} 0+100x300"]
+    return [*times, *jobs(completed=total((300, jobs_per_minute)))]
+
+
+BELOW_FLOOR = f'gig_courier_below_floor_ratio{{{M}, basis="net"}}'
+LONG_WAIT = f"gig_oldest_waiting_job_seconds{{{M}}} 901x300"
+
+# "Alert" or "Alert: case" -> minutes, series that make it fire after this time, and similar series that do not.
+FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
+    "Watchdog": (1, [], None),
+    "JobsNotServed: clients give up, rather than cancel early": (
+        40,
+        jobs(completed="0+1x300", cancelled="0+1x300", abandoned="0+1x300"),
+        jobs(completed="0+1x300", cancelled="0+1x300"),
+    ),
+    "JobsNotServed: large market": (
+        40,
+        jobs(completed="0+750x300", expired="0+150x300", failed="0+100x300"),
+        jobs(completed="0+850x300", expired="0+150x300", overdue=50),
+    ),
+    "JobsNotServed: deliveries wait for hours, unlike in an empty market": (200, jobs(overdue=4), jobs()),
+    "JobsNotServed: quiet night": (35, jobs(expired="0x30 4x30"), jobs(expired="0x30 3x30")),
+    "JobsNotServed: lasts until jobs are served again": (
+        90,
+        jobs(expired=total((20, 1), (70, 0))),
+        jobs(expired=total((20, 1), (70, 0)), completed=total((50, 0), (40, 1))),
+    ),
+    "OrdersRejected: several clients, not one": (60, clients(rejected=3, accepted=0), clients(rejected=1, accepted=0)),
+    "OrdersRejected: large market": (5, clients(rejected=7, accepted=13), clients(rejected=5, accepted=15)),
+    "OrdersRejected: empty market": (5, clients(rejected=20, accepted=0), clients(rejected=0, accepted=0)),
+    "PayShareFell: within 40 min": (130, pay((40, 1, 56)), pay((40, 1, 76))),
+    "PayShareFell: small fall after a policy change": (150, pay((60, 1, 68)), pay((60, 1, 68), version=1)),
+    "PayShareFell: large fall without one": (170, pay((80, 1, 56), version=1), pay((80, 1, 80), version=1)),
+    "PayShareFell: lasts until pay is restored": (490, pay((400, 1, 56)), pay((340, 1, 56), (60, 1, 80))),
+    "PayShareFell: a quiet night neither ends nor starts it": (
+        300,
+        pay((60, 1, 56), (150, 0, 0)),
+        pay((60, 0, 0), (150, 0.03, 40)),
+    ),
+    "AuditFinding": (
+        5,
+        [f'gig_audit_verdict{{{M}, test="a"}} 1x300'],
+        [f'gig_audit_verdict{{{M}, test="a"}} 2x300', f'gig_audit_verdict{{{M}, test="b"}} 3x300'],
+    ),
+    "JobsWaitLong: unless its time window allows it": (5, [LONG_WAIT, *jobs(overdue=1)], [LONG_WAIT, *jobs()]),
+    "EarningsBelowFloor": (725, [f"{BELOW_FLOOR} 0.6x800"], [f"{BELOW_FLOOR} 0.5x800"]),
+    "EarningsBelowFloor: quiet night": (725, [f"{BELOW_FLOOR} 1x800"], [f"{BELOW_FLOOR} 0x240 1x500"]),
+    "UnpaidTimeHigh": (150, unpaid(80, 1), unpaid(70, 1)),
+    "UnpaidTimeHigh: quiet night": (150, unpaid(95, 0.2), unpaid(95, 0.1)),
+    "MeasuresMissing: unless the server is down": (5, ['up{job="gig-dispatch"} 1x9'], ['up{job="gig-dispatch"} 0x9']),
+    "SolverFallsBack: not for one crash": (
+        16,
+        counters(solver_fallbacks="0x9 3x9"),
+        counters(solver_fallbacks="0x9 1x9"),
+    ),
+    "MarketWithoutStandby: standby is behind": (10, standby(10_001), standby(10_000)),
     "DecisionsUnexplained": (
         5,
         counters(decisions="10+0x300", decisions_explained="9+0x300"),
@@ -66,16 +162,6 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         10,
         [f"gig_oldest_waiting_job_seconds{{{M}}} 901+0x300"],
         [f"gig_oldest_waiting_job_seconds{{{M}}} 900+0x300"],
-    ),
-    "EarningsBelowFloor": (
-        90,
-        [f'gig_courier_below_floor_ratio{{{M}, basis="net"}} 0.6+0x300'],
-        [f'gig_courier_below_floor_ratio{{{M}, basis="net"}} 0.5+0x300'],
-    ),
-    "UnpaidTimeHigh": (
-        150,
-        [f"gig_unpaid_time_seconds{{{M}}} 0+80x300", f"gig_courier_time_seconds{{{M}}} 0+100x300"],
-        [f"gig_unpaid_time_seconds{{{M}}} 0+70x300", f"gig_courier_time_seconds{{{M}}} 0+100x300"],
     ),
     "LongDays": (
         20,
@@ -168,7 +254,7 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         [f'gig_attention_items{{{M}, kind="lost_contact"}} 1+0x300'],
         [f'gig_attention_items{{{M}, kind="lost_contact"}} 0+0x300'],
     ),
-    "TablesLag": (
+    "LogAppendsSlow: projections lag": (
         30,
         [f"gig_projection_lag_events{{{M}}} 20001+0x300"],
         [f"gig_projection_lag_events{{{M}}} 20000+0x300"],
@@ -188,7 +274,7 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         ['gig_refused_total{limit="capacity"} 0+61x300'],
         ['gig_refused_total{limit="capacity"} 0+59x300', 'gig_refused_total{limit="calls"} 0+600x300'],
     ),
-    "MarketWithoutWorker": (
+    "MarketNotAccepting: no worker": (
         5,
         [replica("worker-1", "standby"), replica("worker-2", "standby")],
         [replica("worker-1", "serving"), f"gig_edge_market_served{{{M}}} 1+0x300"],
@@ -198,11 +284,6 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         [replica("worker-1", "serving")],
         [replica("worker-1", "serving"), replica("worker-2", "standby")],
     ),
-    "StandbyBehind": (
-        5,
-        [f"gig_standby_lag_events{{{M}}} 10001+0x300"],
-        [f"gig_standby_lag_events{{{M}}} 10000+0x300"],
-    ),
     "WebhooksBehind": (20, [f"gig_webhooks_failing{{{M}}} 1+0x300"], [f"gig_webhooks_failing{{{M}}} 0+0x300"]),
     "FeedBehind": (5, [f"gig_feed_lag_seconds{{{M}}} 61+0x300"], [f"gig_feed_lag_seconds{{{M}}} 60+0x300"]),
     "ProcessLost": (
@@ -210,12 +291,7 @@ FIRES: dict[str, tuple[int, list[str], list[str]]] = {
         ['up{job="gig-dispatch", role="edge"} 0+0x300'],
         ['up{job="gig-dispatch", role="edge"} 1+0x300', 'up{job="gig-dispatch"} 0+0x300'],
     ),
-    "NatsReconnects": (
-        15,
-        ["gig_bus_reconnects_total 0+1x300"],
-        ["gig_bus_reconnects_total 3+0x300"],
-    ),
-    "SnapshotsOld": (
+    "InternalErrors: no snapshots": (
         30,
         [f"gig_snapshot_lag_events{{{M}}} 1000001+0x300"],
         [f"gig_snapshot_lag_events{{{M}}} 999999+0x300"],
@@ -243,12 +319,32 @@ def test_the_recording_rules_compute_the_expected_values() -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_every_alert_has_a_summary_its_meaning_for_people_and_an_action() -> None:
-    assert {rule["alert"] for rule in ALERTS} == set(FIRES)
+def test_every_alert_has_a_test_a_severity_and_the_standard_annotations() -> None:
+    assert {rule["alert"] for rule in ALERTS} == {case.partition(":")[0] for case in FIRES}
     for rule in ALERTS:
-        assert set(rule["annotations"]) == {"summary", "people", "action", "page"}
+        assert set(rule["annotations"]) == {"summary", "description", "runbook_url"}
         assert all(len(text.split()) >= 3 for text in rule["annotations"].values()), rule["alert"]
-        assert rule["labels"]["severity"] in ("warning", "critical")
+        assert rule["labels"]["severity"] in (("none",) if rule["alert"] == "Watchdog" else ("warning", "critical"))
+
+
+async def test_every_alert_links_to_its_section_of_the_served_runbook() -> None:
+    app = web.Application()
+    app.add_routes(assets.routes())
+    async with TestClient(TestServer(app)) as client:
+        page = await (await client.get("/runbook")).text()
+
+    sections = dict(re.findall(r'<h3 id="(\w+)">(.*?)(?=<h3|</main>)', page, re.DOTALL))
+    assert set(sections) == {rule["alert"] for rule in ALERTS}
+    for rule in ALERTS:
+        assert rule["annotations"]["runbook_url"] == "{{ $externalLabels.page }}/runbook#" + rule["alert"]
+        assert re.findall(r"<strong>(\w+)", sections[rule["alert"]]) == ["Impact", "Diagnosis", "Remedy"]
+
+
+def test_the_runbook_refers_only_to_panels_that_exist() -> None:
+    text = " ".join((ROOT / "docs/guides/runbook.md").read_text().split())
+    mentioned = set(re.findall(r"\*(\w[^*]*) > ([^*]+)\*", text))
+    panels = {(board.title, panel.title) for board in BOARDS for row in board.rows for panel in row.panels}
+    assert mentioned - panels == {("Dashboard", "Panel")}
 
 
 def needed_rules(expr: str) -> list[dict[str, Any]]:
@@ -262,9 +358,8 @@ def needed_rules(expr: str) -> list[dict[str, Any]]:
 
 def test_each_alert_fires_above_its_threshold_and_not_below(tmp_path: Path) -> None:
     paths = []
-    for alert in ALERTS:
-        name = alert["alert"]
-        minutes, wrong, right = FIRES[name]
+    for name, (minutes, wrong, right) in FIRES.items():
+        (alert,) = (rule for rule in ALERTS if rule["alert"] == name.partition(":")[0])
 
         # promtool evaluates every rule of a file in every minute, so each alert gets a file with only what it needs.
         rules = tmp_path / f"{name}-rules.yml"
@@ -284,6 +379,7 @@ def test_each_alert_fires_above_its_threshold_and_not_below(tmp_path: Path) -> N
                 ],
             }
             for series, fires in ((wrong, True), (right, False))
+            if series is not None
         ]
 
         paths.append(tmp_path / f"{name}.yml")
@@ -293,11 +389,11 @@ def test_each_alert_fires_above_its_threshold_and_not_below(tmp_path: Path) -> N
     assert done.returncode == 0, f"{done.stdout}{done.stderr}"
 
 
-def test_an_alert_links_to_the_operators_page_of_its_market(tmp_path: Path) -> None:
+def test_an_alert_links_to_the_runbook_on_its_own_server(tmp_path: Path) -> None:
     name = "OffersIncomplete"
     minutes, series, _ = FIRES[name]
     (rule,) = (rule for rule in ALERTS if rule["alert"] == name)
-    page = {"page": "https://gig.example/?market=m"}
+    page = {"runbook_url": "https://gig.example/runbook#OffersIncomplete"}
     expected = {key: text.replace("{{ $labels.market }}", "m") for key, text in rule["annotations"].items()} | page
     labels = {"market": "m", "severity": rule["labels"]["severity"]}
     alert = {"exp_labels": labels, "exp_annotations": expected}

@@ -24,7 +24,10 @@ HERE = (40.75, -73.98)
 ALERT = {
     "alert": "ClientsWait",
     "expr": 'gig_attention_items{kind=~"long_wait|stuck_job"} > 0',
-    "annotations": {"summary": "clients wait for a courier", "action": "Look at the jobs that have waited longest"},
+    "annotations": {
+        "summary": "clients wait for a courier",
+        "description": "Look at the jobs that have waited longest",
+    },
 }
 
 

@@ -16,7 +16,7 @@ from yarl import URL
 
 from services.edge.http.connections import get_connection
 from services.edge.http.requests import MARKET_PARAMETER, Handler, get_requested_market
-from services.edge.pages.assets import translations
+from services.edge.pages.assets import runbook, translations
 
 WEB = Path(str(resources.files("services") / "web"))
 # Plotly needs inline styles, and MapLibre starts its workers from a blob.
@@ -43,6 +43,7 @@ def routes(*, demo_end: asyncio.Event | None = None) -> list[web.AbstractRouteDe
         *(web.get(f"/{path}", _make_page_handler(folder, is_simulated)) for path, folder in PAGES.items()),
         *(web.get(f"/assets/{name}", _make_package_handler(name)) for name in PACKAGED),
         *translations.routes(),
+        web.get(f"/{runbook.PATH}", runbook.serve),
         web.get(f"/{MANIFEST}", _manifest),
         web.get(f"/{SERVICE_WORKER}", _service_worker),
         web.static("/assets", WEB),
@@ -188,6 +189,7 @@ PATHS = frozenset(
         "assets",
         *(f"assets/{name}" for name in PACKAGED),
         *translations.PATHS,
+        runbook.PATH,
         MANIFEST,
         SERVICE_WORKER,
         DEMO_END,

@@ -129,7 +129,7 @@ ALERT = {
     "state": "firing",
     "activeAt": "2026-01-05T08:00:00.123456789Z",
     "labels": {"alertname": "JobsStuck", "severity": "warning"},
-    "annotations": {"summary": "2 jobs make no progress", "action": "Call the couriers."},
+    "annotations": {"summary": "2 jobs make no progress", "description": "Call the couriers."},
 }
 
 
@@ -163,9 +163,10 @@ def patient_list(monkeypatch: pytest.MonkeyPatch) -> None:
 async def test_firing_alerts_are_in_the_list_of_their_market(pool) -> None:
     others = {**ALERT, "labels": {"alertname": "Elsewhere", "market": "elsewhere"}}
     pending = {**ALERT, "state": "pending"}
+    watchdog = {**ALERT, "labels": {"alertname": "Watchdog", "severity": "none"}}
 
     async def answer() -> Any:
-        return {"status": "success", "data": {"alerts": [others, ALERT, pending]}}
+        return {"status": "success", "data": {"alerts": [others, ALERT, pending, watchdog]}}
 
     async with broken_market(pool) as market, prometheus(answer) as url:
         market.host.overview = replace(market.host.overview, limits=AttentionLimits(prometheus_url=url))
