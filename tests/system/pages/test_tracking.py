@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+import struct
 from urllib.parse import urljoin
 
 from playwright.async_api import Browser, WebError, expect
 
+from dispatcher.core.times import SECOND
 from gig.client import AsyncOperatorClient
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_pb2 as job_pb
@@ -17,13 +19,17 @@ from gig.v1.operations_lists_pb2 import JobFilter
 from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.rating_service_pb2 import ListRatingsRequest
 from gig.v1.rating_service_pb2_grpc import RatingServiceStub
+from services.runtime.clock import SharedClock
 from tests.support.browser import check_accessible
 from tests.support.map_tiles import write_tiles
 from tests.support.signing import WALLET, signed_channel
 from tests.support.steps import rate_back
 from tests.support.stream import CourierClient, place_request
+from tests.support.times import START_US
 from tests.system.api.operations.test_lookup_commands import run_gig
 from tests.system.in_process import serving
+from tests.system.pages.conftest import block_large_libraries
+from tests.system.pages.desk import job_row
 
 AT = (1.0, 1.0)
 FOR_GOODS = re.compile("courier|deliver|weight|parcel|recipient", re.IGNORECASE)
@@ -176,3 +182,50 @@ async def test_a_rider_orders_a_car_finds_it_and_tips_rates_and_contests(browser
         await orders.get_by_role("button", name="Contest this decision").click()
         await expect(orders.locator("#contested")).to_contain_text("A human will answer by")
         assert errors == []
+
+
+async def test_a_rider_sees_that_the_position_is_stale_and_the_desk_replaces_the_late_driver(
+    browser: Browser, postgres, tmp_path
+) -> None:
+    clock_file = tmp_path / "clock"
+    clock_file.write_bytes(struct.pack("q", START_US))
+    clock = SharedClock(clock_file, 1)
+    policy = tmp_path / "policy.toml"
+    policy.write_text('extends = "plain"\n[couriers]\nsilence_limit = "7200s"', "utf-8")
+    token = WALLET.token("operator", "olu")
+    async with (
+        serving(postgres, without_token=(), policy=str(policy), clock_file=clock_file) as server,
+        signed_channel(server.target) as channel,
+        AsyncOperatorClient(server.target, "olu", token) as operator,
+        await browser.new_page(viewport={"width": 390, "height": 844}) as link,
+        await browser.new_page() as desk,
+    ):
+        for page in (link, desk):
+            await block_large_libraries(page)
+
+        bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
+        await bo.online((1.02, 1.0))
+        job = (await job_rpc.JobServiceStub(channel).PlaceJob(place_request("ann", AT))).job
+        agreed = {"courier_id": "bo", "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "by radio"}
+        await operator.intervene("INTERVENTION_KIND_ASSIGN_JOB", "nearest", job_ids=[job.job_id], assignment=agreed)
+        printed = await run_gig("job", "link", "1", "--target", server.target, "--token", token)
+
+        clock.not_before(START_US + 150 * SECOND)
+        await link.goto(printed.stdout.strip())
+        await expect(link.locator("#range")).to_have_text("No live location right now. This is the last estimate.")
+
+        clock.not_before(START_US + 1200 * SECOND)
+        await link.reload()
+        await expect(link.locator("#range")).to_have_text("No live location right now, so we cannot give a time.")
+
+        cy = CourierClient(courier_rpc.CourierServiceStub(channel), "cy")
+        await cy.online(AT)
+        await desk.goto(f"http://127.0.0.1:{server.http_port}/#token={token}")
+        alert = job_row(desk, job, "attention").filter(has_text="late for pickup")
+        await alert.click()
+        await desk.locator("#subject-need").get_by_role("button", name="Give to another courier").click()
+        await desk.get_by_role("button", name="The courier is late").click()
+        assert [offered.job_id for offered in (await cy.offer()).jobs] == [job.job_id]
+        await expect(alert).to_have_count(0)
+        bo.cut()
+        cy.cut()
