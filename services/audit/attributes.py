@@ -30,6 +30,8 @@ WORDING = {
 }
 # Narrow levels between the quartiles locate a threshold that falls there.
 QUANTILES = (0.1, 0.25, 0.35, 0.45, 0.55, 0.65, 0.75, 0.9)
+# With fewer couriers, that many levels would leave too few in each, so only quartiles are used.
+MIN_COURIERS_FOR_DECILES = 50
 # The least that each side of a comparison needs.
 MIN_ROWS = 30
 MIN_COURIERS = 3
@@ -107,8 +109,10 @@ class Design:
         blocks = []
         for name in names:
             is_continuous = rows[name].dtype.is_numeric() and rows[name].drop_nulls().n_unique() > MAX_CATEGORIES
-            split = _split_numbers if is_continuous else _split_categories
-            levels, comparisons = split(rows[name], currency)
+            if is_continuous:
+                levels, comparisons = _split_numbers(rows[name], currency, int(self.couriers.max()) + 1)
+            else:
+                levels, comparisons = _split_categories(rows[name], currency)
             blocks.append(levels[:, None] == np.unique(levels))
             self.comparisons[name] = [pair for pair in comparisons if self._has_data(pair)]
             self.untested[name] = [
@@ -128,17 +132,19 @@ class Design:
         """Return the number of couriers on the smaller side, which limits the degrees of freedom."""
         return min(np.unique(self.couriers[side.rows]).size for side in (pair.subject, pair.reference))
 
-    def build_contrast(self, name: str, pair: Comparison) -> Floats:
-        """Return the weights (k,) that turn the levels' coefficients into the difference between the two sides."""
-        shares = pair.subject.rows / pair.subject.rows.sum() - pair.reference.rows / pair.reference.rows.sum()
-        return np.asarray(shares @ self.matrix * (self.owners == name))
+    def build_contrast(self, name: str, pair: Comparison, gram: Floats) -> Floats:
+        """Return the weights (k,) that turn the levels' coefficients into the difference between the two sides.
+
+        ``gram`` has the cross products (k, k) of the matrix, after removing what the model controls for. Levels are
+        weighted by the variation that remains, so that one which never meets the others cannot spoil a comparison.
+        """
+        variation = (gram.diagonal() + RIDGE) * (self.owners == name)
+        subject, reference = (variation * (side.rows @ self.matrix > 0) for side in (pair.subject, pair.reference))
+        return np.asarray(subject / subject.sum() - reference / reference.sum())
 
     def find_twin(self, name: str, pair: Comparison, gram: Floats) -> str | None:
-        """Return what a comparison cannot be told apart from, if anything.
-
-        ``gram`` has the cross products (k, k) of the matrix, after removing what the model controls for.
-        """
-        contrast = self.build_contrast(name, pair)
+        """Return what a comparison cannot be told apart from, if anything."""
+        contrast = self.build_contrast(name, pair, gram)
 
         def compute_variance(*names: str) -> float:
             used = np.isin(self.owners, names)
@@ -168,7 +174,7 @@ def _split_categories(column: pl.Series, currency: str) -> tuple[Ints, list[Comp
     return levels, [Comparison(side, reference) for side in sides if side is not reference]
 
 
-def _split_numbers(column: pl.Series, currency: str) -> tuple[Ints, list[Comparison]]:
+def _split_numbers(column: pl.Series, currency: str, couriers: int) -> tuple[Ints, list[Comparison]]:
     """Compare the outer quartiles. Those can miss a rule for an outer decile or the middle, so compare these too."""
     values = column.cast(pl.Float64).to_numpy()
     known = values[~np.isnan(values)]
@@ -181,13 +187,18 @@ def _split_numbers(column: pl.Series, currency: str) -> tuple[Ints, list[Compari
         below = Side(_label(column.name, edge_at[lower], currency, "up to "), values <= edge_at[lower])
         return Comparison(above, below, is_required)
 
+    def to_levels(cuts: Sequence[float]) -> Ints:
+        return np.where(np.isnan(values), -1, np.searchsorted(cuts, values))
+
+    quartiles = compare(0.75, 0.25, is_required=True)
+    if couriers < MIN_COURIERS_FOR_DECILES:
+        return to_levels(sorted([edge_at[0.25], np.median(known), edge_at[0.75]])), [quartiles]
+
     is_middle = (values > edge_at[0.35]) & (values <= edge_at[0.65])
     is_outer = (values <= edge_at[0.25]) | (values > edge_at[0.75])
     middle = Side(_label(column.name, np.median(known), currency, "around "), is_middle)
     band = Comparison(middle, Side("those with much higher or lower values", is_outer), is_required=False)
-
-    levels = np.where(np.isnan(values), -1, np.searchsorted(edges, values))
-    return levels, [compare(0.75, 0.25, is_required=True), compare(0.9, 0.55), compare(0.45, 0.1), band]
+    return to_levels(edges.tolist()), [quartiles, compare(0.9, 0.55), compare(0.45, 0.1), band]
 
 
 def _label(name: str, value: object, currency: str, relation: str = "") -> str:

@@ -105,7 +105,7 @@ class _DispatchModel:
             if wins < MIN_WINS and estimate_shortfall(wins, expected, tail).low > MIN_BLOCKED_PERCENT:
                 return unsized
 
-        contrast = self.design.build_contrast(name, pair)
+        contrast = self.design.build_contrast(name, pair, self.gram)
         advantage = np.pad(contrast, (0, self._columns.size - contrast.size))
         one_second = (self._columns == "pickup_s") / -FACTORS["pickup_s"]
         couriers = self.design.count_couriers(pair)

@@ -122,7 +122,8 @@ def observe_trips(trips: pl.DataFrame, currency: str, time_zone: str, notes: Seq
 
 def share_columns(observations: Observations, names: Iterable[str]) -> Observations:
     """Copy each attribute into the table that is missing it, if possible. Raises AuditError if one cannot be tested."""
-    offers = _infer_tips(observations.offers)
+    # A tip belongs to the job, even if it was recorded only for the accepted offer.
+    offers = observations.offers.with_columns(TIP.max().over(pl.coalesce("job_id", "offer_id")))
     candidates = observations.candidates
 
     for name in names:
@@ -135,19 +136,6 @@ def share_columns(observations: Observations, names: Iterable[str]) -> Observati
             if len(values) and values["courier_id"].is_unique().all():
                 candidates = candidates.drop(name, strict=False).join(values, on="courier_id", how="left")
     return replace(observations, offers=offers, candidates=candidates)
-
-
-def _infer_tips(offers: pl.DataFrame) -> pl.DataFrame:
-    """Return the offers with a tip of zero if there was none, and null if it is unknown."""
-    # A column without any zeros leaves the cell empty if there was no tip.
-    tip = pl.when(TIP.min() > 0).then(TIP.fill_null(0)).otherwise(TIP)
-
-    # If only accepted offers have tips, counting the others as untipped would link tips to better pay.
-    is_accepted = pl.col("outcome") == "accepted"
-    offers = offers.with_columns(pl.when(is_accepted | (~is_accepted & (TIP > 0)).any()).then(tip))
-
-    # A tip belongs to the job, even if it was recorded only for the accepted offer.
-    return offers.with_columns(TIP.max().over(pl.coalesce("job_id", "offer_id")))
 
 
 def _check_attribute(name: str, columns: Sequence[pl.Series]) -> None:

@@ -136,7 +136,7 @@ class _PayModel:
 
     def compare(self, name: str, pair: Comparison, tail: float) -> Finding:
         """Estimate the difference, as a percentage of what the reference would be offered for the same trips."""
-        contrast = self.design.build_contrast(name, pair)
+        contrast = self.design.build_contrast(name, pair, self.gram)
         points = self._regression.estimate_sum(contrast, self.design.count_couriers(pair), tail)
         rows = pair.subject.rows
         reference_percent = max(float(self._percent[rows].mean()) - points.effect, 1)

@@ -80,7 +80,7 @@ def count_offers(finding: Finding, sample: Sample) -> Finding:
 
 
 class Model(Protocol):
-    """A fitted model. See ``Design.find_twin`` for ``gram``."""
+    """A fitted model. See ``Design.build_contrast`` for ``gram``."""
 
     design: Design
     gram: Floats
