@@ -38,8 +38,8 @@ SLOW := tests/system/cluster/test_ray.py tests/system/research/test_calibrated_c
 # Cluster load tests run on their own, because a worker process starved of CPU by other tests would be treated as dead.
 ALONE := tests/system/cluster/test_under_load.py tests/system/cluster/test_demonstration.py
 
-# Run the tests that start servers and browsers. Tests are skipped if they need a missing Chromium, Prometheus or
-# PgBouncer installation. EXCEPT lists directories to leave out.
+# Run the tests that start servers and browsers. Tests are skipped if they need a missing Chromium, Prometheus,
+# PgBouncer or nginx installation. EXCEPT lists directories to leave out.
 test-system: setup $(VENV)/.node $(VENV)/.nats
 	$(VENV)/bin/pytest --durations=30 tests/system $(addprefix --ignore=,$(SLOW) $(ALONE) $(EXCEPT))
 	$(VENV)/bin/pytest --durations=5 -n 0 $(ALONE)

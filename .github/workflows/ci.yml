@@ -74,7 +74,7 @@ jobs:
       - name: Install the tools that the tests need
         run: |
           apt-get update -qq
-          apt-get install -y -qq chromium chromium-headless-shell iproute2 nftables pgbouncer prometheus
+          apt-get install -y -qq chromium chromium-headless-shell iproute2 nftables nginx pgbouncer prometheus
         env:
           DEBIAN_FRONTEND: noninteractive
       - run: make test-slow

@@ -209,7 +209,7 @@ class Connection:
         """Yield items from a stream that sends the current state followed by updates.
 
         The first message must arrive within ``Retries.limit_s``. After that, the client keeps reconnecting whenever the
-        stream drops, and skips the initial state if it has not changed.
+        stream drops, and skips heartbeats and an initial state that has not changed.
 
         Args:
             method: The stub method to call.
@@ -230,7 +230,7 @@ class Connection:
                 while (response := await read_message(call, limit_s)) is not None:
                     attempts.record_success()
                     limit_s = None
-                    if response != last_response:
+                    if response.ByteSize() and response != last_response:
                         last_response = response
                         yield get_item(response)
                 return

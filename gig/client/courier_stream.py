@@ -15,6 +15,7 @@ from gig.client.errors import CallError, Unavailable, parse_rpc_error
 from gig.client.messages import set_device_time
 from gig.client.outbox import Call, Entry, Message, Outbox, State
 from gig.client.retries import Attempts
+from gig.client.server import Metadata
 from gig.v1 import courier_service_pb2 as courier_pb
 
 METHOD = "Connect"
@@ -22,6 +23,8 @@ METHOD = "Connect"
 LATE_REPORT_S = 5.0
 # Seconds for which a call, such as the upload of a photo, holds up the messages about other jobs.
 PASS_AFTER_S = 5.0
+# Seconds without a message after which the client makes a request, because the server ends a stream after 40 s.
+KEEP_ALIVE_S = 32.0
 _ALREADY_EXISTS: int = grpc.StatusCode.ALREADY_EXISTS.value[0]
 _WRITE_ERRORS = (grpc.aio.AioRpcError, asyncio.InvalidStateError)
 
@@ -79,6 +82,7 @@ class CourierStream:
         # Set when a message has had a response. A task clears it before it waits for the next one.
         self.responded = asyncio.Event()
 
+        self._keep_alive_due_s = 0.0
         self._writer: asyncio.Task[None] | None = None
         # The tasks that end with the open stream: its writer, unary calls, and the timers of postponed messages.
         self._tasks: set[asyncio.Task[None]] = set()
@@ -113,6 +117,7 @@ class CourierStream:
         while True:
             metadata = await self._connection.get_metadata(attempts)
             call = self._connection.couriers.Connect(metadata=metadata)
+            self._start_task(self._keep_alive(metadata))
 
             try:
                 await self._run_stream(call, attempts)
@@ -156,6 +161,17 @@ class CourierStream:
 
         while isinstance(response := await call.read(), courier_pb.ConnectResponse):
             self._receive(response)
+
+    async def _keep_alive(self, metadata: Metadata) -> None:
+        """Stay in contact while the app has nothing to send, for example because the courier is parked."""
+        request = courier_pb.GetCourierRequest(courier_id=self._courier_id)
+        while True:
+            self._keep_alive_due_s = time.monotonic() + KEEP_ALIVE_S
+            while (wait_s := self._keep_alive_due_s - time.monotonic()) > 0:
+                await asyncio.sleep(wait_s)
+
+            with contextlib.suppress(grpc.aio.AioRpcError):  # At worst, the stream ends and is resumed.
+                await self._connection.couriers.GetCourier(request, metadata=metadata)
 
     def _end_stream(self, call: Any) -> None:
         call.cancel()
@@ -225,6 +241,7 @@ class CourierStream:
             while (entry := self.outbox.take()) is not None:
                 if isinstance(entry.message, courier_pb.ConnectRequest):
                     await call.write(self._apply_device_time(entry.message))
+                    self._keep_alive_due_s = time.monotonic() + KEEP_ALIVE_S
                 else:
                     call_task = self._start_task(self._send_call(entry, entry.message))
                     await asyncio.wait([call_task], timeout=PASS_AFTER_S)

@@ -6,8 +6,9 @@ metrics when it finishes.
 
 from __future__ import annotations
 
+import asyncio
 import time
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import AsyncExitStack, aclosing
 
 import grpc
@@ -24,10 +25,21 @@ from services.edge.auth.tokens import until_token_expires
 from services.edge.limits.bulkheads import VISITORS
 from services.edge.limits.deadlines import respond_before_deadline
 from services.edge.limits.limits import SlowRefusals
+from services.runtime.tasks import end_tasks
 
 # The buckets of the histogram of call durations.
 DURATION_BUCKETS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 OK = grpc.StatusCode.OK.value[0]
+
+# Wall seconds after which a quiet stream gets a heartbeat, because proxies reset streams that are idle for a minute.
+HEARTBEAT_S = 20.0
+# The heartbeat of each stream that can be quiet for that long, given its last response. A state is safe to repeat,
+# whereas a repeated offer or notice could be shown twice.
+HEARTBEATS: dict[str, Callable[[bytes], bytes]] = {
+    "CourierService/WatchOffers": lambda _message: b"",
+    "JobService/WatchJob": lambda job: job,
+    "OperationsService/WatchBoard": lambda board: board,
+}
 
 
 class ContractMethod:
@@ -91,9 +103,27 @@ class ContractMethod:
                 # The expensive part is done: release the slot before a slow reader takes the rest.
                 slot.release()
 
+            build_heartbeat = HEARTBEATS.get(self._method.path)
             while response is not None:
                 yield response
-                response = await _read_next(responses, caller)
+                if build_heartbeat is None:
+                    response = await _read_next(responses, caller)
+                    continue
+
+                # Read in a task, because a timeout would cancel the worker's stream.
+                reading = asyncio.create_task(_read_next(responses, caller))
+                try:
+                    while not await _is_done_within(reading, HEARTBEAT_S):
+                        yield build_heartbeat(response)
+                except BaseException:
+                    await end_tasks([reading])
+                    raise
+                response = reading.result()
+
+
+async def _is_done_within(task: asyncio.Task[bytes | None], seconds: float) -> bool:
+    await asyncio.wait([task], timeout=seconds)
+    return task.done()
 
 
 async def _read_next(responses: AsyncIterator[bytes], caller: Caller) -> bytes | None:

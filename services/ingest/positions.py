@@ -21,7 +21,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 from services.ingest.device_clocks import DeviceClocks
 from services.ingest.intake import LocationIntake, PositionTrail
-from services.ingest.validation import RefusalNotices
+from services.ingest.validation import NOTICE_AFTER, RefusalNotices
 from services.runtime.clock import MarketClock
 from services.runtime.failures import Failures, Loop
 
@@ -49,7 +49,8 @@ class Positions:
         clock: The market's clock.
         failures: Receives the errors of batches that cannot be processed.
         notify: Sends a notice to a courier by id.
-        is_connected: Returns whether a courier has a stream.
+        renew_grace: Called with the courier's id whenever their app makes contact.
+        is_in_grace: Returns whether a streaming app's last contact is so recent that no limit applies yet.
         subscriptions: Returns a courier's push subscriptions.
         wake: Called when there are new batches or clock readings, so that the next tick processes them.
     """
@@ -60,7 +61,8 @@ class Positions:
         clock: MarketClock,
         failures: Failures,
         notify: Callable[[str, courier_pb.Notice], None],
-        is_connected: Callable[[str], bool],
+        renew_grace: Callable[[str], None],
+        is_in_grace: Callable[[str], bool],
         subscriptions: Callable[[str], Sized],
         wake: Callable[[], None] = lambda: None,
     ) -> None:
@@ -68,7 +70,8 @@ class Positions:
         self._clock = clock
         self._failures = failures
         self._wake = wake
-        self._is_connected = is_connected
+        self._renew_grace = renew_grace
+        self._is_in_grace = is_in_grace
         self._subscriptions = subscriptions
 
         # The time when the server last heard from each courier, by number. The default is the time of the load.
@@ -79,12 +82,14 @@ class Positions:
 
         self.index = LiveIndex()
         self.trail = PositionTrail()
-        self.phones = Phones(self.sightings, self.index.positions_e7)
         self.clocks = DeviceClocks(self._logged_offset_ms)
         self._notices = RefusalNotices(
             lambda number, notice: notify(self._courier_id(number), notice), self.clocks.estimate_ms
         )
-        self.intake = LocationIntake(self.index, self.clocks, self._report, self._notices, self.trail, wake)
+        self.intake = LocationIntake(
+            self.index, self.clocks, self._report, self._notices, self.trail, wake, self._is_planar
+        )
+        self.phones = Phones(self.sightings, self.index.positions_e7, self.seen, self.intake.rough_fixes)
 
     def restore_from_log(self, courier_ids: Iterable[str]) -> None:
         """Use the positions on the log after a load of the market, until the couriers report new ones.
@@ -118,6 +123,9 @@ class Positions:
 
         A tracker app cannot show offers, so its contact does not make the courier count as reachable.
         """
+        if not from_tracker:
+            self._renew_grace(courier_id)
+
         number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is None:
             return
@@ -137,7 +145,7 @@ class Positions:
         return stale
 
     def find_unreachable(self, numbers: Ints, now_us: int) -> list[int]:
-        """Return the numbers of the couriers without a stream, a recent call of their app, or a push subscription."""
+        """Return the numbers of the couriers with neither recent contact from their app nor a push subscription."""
         policy = queries.policy(self._market())
         called_ms = self._get_call_times_ms()
         limit_us = duration_us(policy.couriers.contact_limit) or position_limit_us(policy)
@@ -146,9 +154,7 @@ class Positions:
         unreachable_numbers = []
         for number in numbers[called_ms[numbers] < oldest_ms].tolist():
             courier_id = self._courier_id(number)
-            if self._is_connected(courier_id):
-                called_ms[number] = now_us // 1000  # so that the next rounds need not ask again
-            elif not self._subscriptions(courier_id):
+            if not self._is_in_grace(courier_id) and not self._subscriptions(courier_id):
                 unreachable_numbers.append(number)
         return unreachable_numbers
 
@@ -185,6 +191,7 @@ class Positions:
             age=duration(age_us),
             stale=bool(self.find_stale(numbers, now).size),
             unreachable=bool(self.find_unreachable(numbers, now)),
+            fixes_ignored=self.intake.ignored_batches[numbers.item()] >= NOTICE_AFTER,
             limit=duration(position_limit_us(queries.policy(market))),
         )
 
@@ -230,6 +237,7 @@ class Positions:
         now_ms = self._clock.now() // 1000
         self._heard_ms[body.courier_number] = now_ms
         self._get_call_times_ms()[body.courier_number] = now_ms
+        self.intake.ignored_batches.pop(body.courier_number, None)
 
         earlier_ms = timestamp_us(body.position_time) // 1000
         try:
@@ -269,6 +277,9 @@ class Positions:
             return None
         return duration_us(courier.clock_offset) // 1000
 
+    def _is_planar(self) -> bool:
+        return queries.policy(self._market()).travel.HasField("planar")
+
     def _courier_id(self, number: int) -> str:
         return queries.courier_id(self._market(), number)
 
@@ -298,13 +309,13 @@ class LivePositions:
     Args:
         market: The market that is in memory now.
         positions: The positions of its couriers.
-        is_connected: Returns whether the courier with this id has a stream.
+        is_in_grace: As for Positions.
     """
 
-    def __init__(self, market: Market, positions: Positions, is_connected: Callable[[str], bool]) -> None:
+    def __init__(self, market: Market, positions: Positions, is_in_grace: Callable[[str], bool]) -> None:
         self._market = market
         self._positions = positions
-        self._is_connected = is_connected
+        self._is_in_grace = is_in_grace
 
     def get_delta(self, numbers: Ints, now_us: int) -> PositionDelta:  # noqa: ARG002 - the live index knows the newest
         return self._positions.get_delta(numbers)
@@ -313,10 +324,10 @@ class LivePositions:
         return self._positions.index.positions_e7(numbers)
 
     def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
-        connected = self._is_connected
+        in_grace = self._is_in_grace
         heard_ms = self._positions.heard_ms
         couriers = zip(queries.courier_ids(self._market, numbers), numbers.tolist(), strict=True)
-        times = (now_us if connected(courier_id) else heard_ms(number) * 1000 for courier_id, number in couriers)
+        times = (now_us if in_grace(courier_id) else heard_ms(number) * 1000 for courier_id, number in couriers)
         return np.fromiter(times, np.int64, numbers.size)
 
     def stale_online(self, now_us: int) -> frozenset[int]:

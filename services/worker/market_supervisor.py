@@ -16,11 +16,13 @@ from google.protobuf.message_factory import GetMessageClass
 from dispatcher.core.exhaustive import require_exhaustive
 from dispatcher.core.roles import Role
 from dispatcher.core.times import to_unix_us
+from dispatcher.market import queries
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.backoffice.addresses.index import AddressIndex
 from services.backoffice.addresses.ranking import AddressSource
 from services.backoffice.spreadsheets.reader import OrderReader
 from services.calls.call import Call
+from services.calls.caller import Caller
 from services.calls.contract import METHODS, SERVICES, get_method_path, to_python_name
 from services.calls.methods import METHOD_TABLE
 from services.calls.tracing import add_tracing
@@ -159,6 +161,7 @@ class MarketWorker:
             return (await self._edge_methods[call.method](call)).SerializeToString()
 
         self._runtime.sign_outs.check(call.caller)
+        self._record_contact(call.caller)
         if call.method not in ORDER_METHODS:
             return await self._run_handler(call)
         with self._host.order_outcomes.observe(call.request.client_id):
@@ -168,6 +171,11 @@ class MarketWorker:
         await self._addresses.locate(call)
         method = self._list_page if call.method in _PAGED_METHODS else self._methods[call.method]
         return await self._finish_response(call, await method(call))
+
+    def _record_contact(self, caller: Caller) -> None:
+        """Count any request from a courier's app as contact. ReportLocations decides whether a tracker's counts."""
+        if caller.role == Role.COURIER and not queries.is_tracker(self._runtime.market, caller.device_id):
+            self._runtime.positions.record_contact(caller.person_id)
 
     async def _list_page(self, call: Call[Any]) -> Any:
         """Return a page of a list. Its tokens are encrypted, because clients must not learn the sequences in them."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import Any
 
 import grpc
@@ -18,6 +19,7 @@ from tests.support.raw_calls import LOST_WHILE_WRITING
 from tests.support.signing import WALLET
 
 LIMIT_S = 20.0
+KEEP_ALIVE_S = 15.0
 
 
 class CourierClient:
@@ -47,7 +49,20 @@ class CourierClient:
                     raise
         welcome = (await self.read()).welcome
         self.token = welcome.resume_token
+
+        keeping_alive = asyncio.create_task(self._keep_alive())
+        self.call.add_done_callback(lambda _call: keeping_alive.cancel())
         return welcome
+
+    async def _keep_alive(self) -> None:
+        """Stay in contact, so that the stream remains open however long the test takes."""
+        request = courier_pb.GetCourierRequest(courier_id=self.courier_id)
+        await asyncio.sleep(KEEP_ALIVE_S)
+        # A call with unread messages is not done even after its channel has closed.
+        while not self._stub.Connect._channel.closed():
+            with suppress(grpc.aio.BaseError):
+                await self._stub.GetCourier(request, metadata=self._wallet.courier(self.courier_id))
+            await asyncio.sleep(KEEP_ALIVE_S)
 
     async def send(self, **message: Any) -> int:
         self.number += 1
@@ -74,9 +89,10 @@ class CourierClient:
         return response
 
     async def until(self, wanted: Any) -> list[courier_pb.ConnectResponse]:
-        seen = [await self.read()]
-        while not wanted(seen[-1]):
-            seen.append(await self.read())
+        async with asyncio.timeout(3 * LIMIT_S):  # heartbeats would keep the loop going
+            seen = [await self.read()]
+            while not wanted(seen[-1]):
+                seen.append(await self.read())
         return seen
 
     async def offer(self) -> Any:

@@ -14,7 +14,7 @@ def require_program(program: str) -> str:
     # Debian installs some in /usr/sbin, which is not on the path of every user.
     found = shutil.which(program) or shutil.which(program, path="/usr/sbin")
     if found is None:
-        skip_or_fail(f"{program} is not installed (Debian: apt-get install prometheus chromium pgbouncer)")
+        skip_or_fail(f"{program} is not installed (Debian: apt-get install prometheus chromium pgbouncer nginx)")
     return found
 
 

@@ -20,6 +20,7 @@ from services.calls.worker import CourierConnection, MarketCalls
 from services.edge.admit import NO_ORIGIN, AdmissionControl, Origin, count_positions, decode, validate_to_status
 from services.edge.limits.bulkheads import RETRY_S
 from services.edge.limits.limits import BYTES_PER_CALL
+from services.edge.serve import HEARTBEAT_S
 from services.runtime.tasks import time_limit
 
 # The highest message number that the contract allows.
@@ -64,6 +65,9 @@ class StreamOutbox:
         self.skips_acks = False
         # The highest number whose acknowledgement the app waits for, or 0.
         self._awaited_number = 0
+        # The last acknowledgement sent, which a quiet stream repeats as its heartbeat.
+        self._acked_number = 0
+        self._heartbeat: asyncio.TimerHandle | None = None
 
     def note_request(self, request: courier_pb.ConnectRequest) -> None:
         """Record whether the app waits for the acknowledgement of a message."""
@@ -77,6 +81,7 @@ class StreamOutbox:
                 return
             if message.ack.number >= self._awaited_number:
                 self._awaited_number = 0
+            self._acked_number = message.ack.number
 
         self._put(message)
 
@@ -98,6 +103,7 @@ class StreamOutbox:
     async def finish_message(self) -> None:
         """Give a slow app a chance to read the message in progress: gRPC sends a status only after it."""
         self.ended = True
+        self._cancel_heartbeat()
         if self._writer_task is not None:
             await asyncio.wait({self._writer_task}, timeout=SLOW_READER_GRACE_S)
 
@@ -112,6 +118,16 @@ class StreamOutbox:
         self._queue.append(message)
         if self._writer_task is None:
             self._writer_task = asyncio.create_task(self._write_queue())
+
+        self._cancel_heartbeat()
+        self._heartbeat = asyncio.get_running_loop().call_later(HEARTBEAT_S, self._send_heartbeat)
+
+    def _send_heartbeat(self) -> None:
+        self._put(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=self._acked_number)))
+
+    def _cancel_heartbeat(self) -> None:
+        if self._heartbeat is not None:
+            self._heartbeat.cancel()
 
     async def _write_queue(self) -> None:
         """Send the messages that wait, one after another."""

@@ -82,6 +82,7 @@ class Ticks:
             self._check_stale_us = now + CHECK_INTERVAL_S * SECOND
             with self._report_errors(Loop.LOCATIONS):
                 self._notify_stale(now)
+                self._sessions.end_silent_streams()
                 self._runtime.market.count_time_away(now)
 
     def idle_s(self) -> float:

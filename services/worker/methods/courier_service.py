@@ -99,7 +99,6 @@ class CourierService:
         courier_id = call.request.courier_id
         language = await load_language(call)
 
-        runtime.positions.record_contact(courier_id)
         runtime.positions.intake.drain()
         updates = runtime.positions.get_delta(queries.online_couriers(runtime.market))
 
@@ -122,7 +121,6 @@ class CourierService:
     async def add_proof(self, call: Call[courier_pb.AddProofRequest]) -> courier_pb.AddProofResponse:
         runtime = self._runtime
         request = call.request
-        runtime.positions.record_contact(request.courier_id)
 
         media_type = detect_media_type(request.content)
         if not media_type:
@@ -166,8 +164,8 @@ class CourierService:
             taken_us = timestamp_us(batch.start_time) + runtime.positions.clock_offset_us(courier_id)
             if not queries.works_since(runtime.market, courier_id, taken_us):
                 return courier_pb.ReportLocationsResponse()
+            runtime.positions.record_contact(courier_id, from_tracker=True)
 
-        runtime.positions.record_contact(courier_id, from_tracker=from_tracker)
         queries.courier(runtime.market, courier_id)  # raises NotFound
         if not queries.accepts_positions(runtime.market, courier_id):
             raise WrongState("COURIER_OFFLINE", "the courier is offline or on a break", courier_id=courier_id)
@@ -291,8 +289,6 @@ class CourierService:
                 paid_by_hour=queries.is_paid_by_hour(market, courier_id),
             )
 
-        if call.caller.role == Role.COURIER:
-            self._runtime.positions.record_contact(courier_id)
         return await self._runtime.read(view)
 
 

@@ -18,7 +18,6 @@ from google.protobuf.message_factory import GetMessageClass
 from dispatcher.core.commands import Command
 from dispatcher.core.errors import NotFound
 from dispatcher.core.ids import TOKEN_BYTES, encode_id
-from dispatcher.core.roles import Role
 from dispatcher.market import Market, queries
 from gig.v1.job_service_pb2 import PlaceJobRequest, QuoteJobRequest
 from gig.v1.series_pb2 import CreateSeriesRequest
@@ -87,11 +86,8 @@ def random_id(market_id: str) -> str:
 
 
 def build_command(runtime: MarketRuntime, call: Call[Any]) -> Command:
-    """Return the command of a call. A courier's call also counts as a sign of life of their phone."""
+    """Return the command of a call."""
     caller = call.caller
-    if caller.role == Role.COURIER and hasattr(call.request, "courier_id"):
-        runtime.positions.record_contact(call.request.courier_id)
-
     item_id = random_id(runtime.market_id) if isinstance(call.request, _CREATING_REQUESTS) else ""
     return Command(
         call.request,

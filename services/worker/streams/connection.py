@@ -67,6 +67,7 @@ class Connection:
         self._courier_id = hello.courier_id
         self._stream = AppStream(outbox, hello.courier_id, lambda: runtime.market)
         self._session = sessions.open(hello.courier_id, hello.resume_token, self._stream)
+        runtime.positions.record_contact(hello.courier_id)
         runtime.sign_outs.watch(call.caller, self._stream.end)
         self._ack_planned = False
 
@@ -136,6 +137,7 @@ class Connection:
         Raises MarketUnavailable if the market cannot carry out commands now. The stream then ends, and the app sends
         the message again on the next one.
         """
+        self._runtime.positions.record_contact(self._courier_id)
         if message.number in self._session.handled:
             self._acknowledge()
         elif message.HasField("locations"):
@@ -149,6 +151,7 @@ class Connection:
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
         """Refuse the message with this number, which the edge did not accept."""
+        self._runtime.positions.record_contact(self._courier_id)
         if number not in self._session.handled:
             self._refuse(courier_pb.Refusal(number=number, status=status))
             self._session.handled.add(number)
@@ -156,6 +159,7 @@ class Connection:
 
     def finish(self) -> None:
         """Acknowledge what was handled, and end the stream after the messages that are queued."""
+        self._runtime.positions.record_contact(self._courier_id)
         self._acknowledge()
         self._stream.end()
 
@@ -163,8 +167,7 @@ class Connection:
         """Detach the stream from the courier's session, so that the next connection need not take over."""
         self._runtime.sign_outs.unwatch(self._call.caller, self._stream.end)
         self._stream.close()
-        if self._session.detach(self._stream):
-            self._runtime.positions.record_contact(self._courier_id)
+        self._session.detach(self._stream)
 
     async def _carry_out(self, message: courier_pb.ConnectRequest) -> bool:
         """Submit a message as a command, and send a refusal if the market refuses it.

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import math
 import secrets
 from collections import deque
 from collections.abc import Callable, Iterable
@@ -212,6 +213,12 @@ MAX_STORED_MESSAGES = 64
 MESSAGE_EXPIRY_S = 12 * 3600.0
 # Wall seconds for which a session repeats refusals to an app that connects again. A lost connection is noticed earlier.
 REPEAT_REFUSALS_S = 60.0
+# A proxy keeps the stream of a dead phone open, so a stream ends after this many wall seconds without a message or
+# request. An app that is merely parked then reconnects, which counts as contact.
+MAX_SILENCE_S = 40.0
+# The wall seconds after its last contact by which such an app must be back. Until then the policy's limits do not
+# apply, however short they are or however fast the market's clock runs.
+CONTACT_GRACE_S = 60.0
 
 
 class CourierSession:
@@ -221,6 +228,7 @@ class CourierSession:
         handled: The numbers of the app's messages that have been carried out or refused.
         stream: The open connection, or None.
         is_idle: Whether the app has been disconnected since the last check for expired messages.
+        heard_s: The app's last contact while it had a stream, in monotonic seconds. Reset when the app disconnects.
     """
 
     def __init__(self, courier_id: str, session_id: str, messages: Iterable[Message] = ()) -> None:
@@ -229,6 +237,7 @@ class CourierSession:
         self.handled = HandledNumbers()
         self.stream: AppStream | None = None
         self.is_idle = False
+        self.heard_s = -math.inf
         # Serialized, because a message object takes several times as much memory.
         self._messages = deque((message.SerializeToString() for message in messages), maxlen=MAX_STORED_MESSAGES)
         # Each refusal with its time in monotonic seconds.
@@ -277,12 +286,11 @@ class CourierSession:
             self._messages.clear()
         self.is_idle = self.stream is None
 
-    def detach(self, stream: AppStream) -> bool:
-        """Forget the stream if it is still the courier's, and return whether it was."""
-        if self.stream is not stream:
-            return False
-        self.stream = None
-        return True
+    def detach(self, stream: AppStream) -> None:
+        """Forget the stream if it is still the courier's."""
+        if self.stream is stream:
+            self.stream = None
+            self.heard_s = -math.inf
 
     def take_over(self, retry_s: float) -> None:
         """End the open stream for another connection. Its app may connect again after ``retry_s`` seconds."""
@@ -392,6 +400,26 @@ class Sessions:
     def is_connected(self, courier_id: str) -> bool:
         session = self._by_courier.get(courier_id)
         return session is not None and session.stream is not None
+
+    def renew_grace(self, courier_id: str) -> None:
+        """Restart the grace period of an app that has made contact, if it has a stream."""
+        session = self._by_courier.get(courier_id)
+        if session is not None and session.stream is not None:
+            session.heard_s = self._clock()
+
+    def is_in_grace(self, courier_id: str) -> bool:
+        """Return whether a streaming app has made contact within CONTACT_GRACE_S."""
+        session = self._by_courier.get(courier_id)
+        return session is not None and self._clock() - session.heard_s < CONTACT_GRACE_S
+
+    def end_silent_streams(self) -> None:
+        """End the streams of apps that have been silent for MAX_SILENCE_S. Their grace period continues."""
+        oldest_s = self._clock() - MAX_SILENCE_S
+        for session in self._by_courier.values():
+            if session.stream is not None and session.heard_s < oldest_s:
+                stream = session.stream
+                session.stream = None
+                stream.end()
 
     def count_streams(self) -> int:
         """Return the number of open connections."""

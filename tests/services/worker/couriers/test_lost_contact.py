@@ -59,7 +59,7 @@ async def test_a_lost_phone_opens_a_task_and_the_policy_ends_its_job(serve) -> N
         door = (await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job_id))).job.stops[-1].place.position
         await bo.done(locations=courier_pb.LocationBatch(latitudes=[door.latitude], longitudes=[door.longitude]))
         await market.pass_(HOUR / 2)
-        assert await market.attention(LOST) == [], "an open stream is a sign of life"
+        assert await market.attention(LOST) == [], "the grace period of a streaming app is in wall time"
         await cut(bo)
         watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job_id), timeout=30)
         assert (await watch.read()).job.state == job_pb.JOB_STATE_PICKED_UP

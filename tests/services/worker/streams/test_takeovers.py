@@ -60,7 +60,9 @@ class Phones:
 
     def cut(self) -> None:
         """End the open stream."""
-        assert self._session.detach(self._stream)
+        assert self._session.stream is self._stream
+        self._session.detach(self._stream)
+        assert self._session.stream is None
 
     def open_streams(self) -> int:
         return sum(not outbox.ended for outbox in self.outboxes)
