@@ -123,4 +123,4 @@ class _DispatchModel:
         # Hidden delays, such as a river, correlate with declines and idle time. So the less that pickup time explains,
         # the wider the margin.
         negligible_s = max(NEGLIGIBLE_S, NEGLIGIBLE_LOG_ODDS / float(one_second @ model.coefficients))
-        return judge(estimate, sentence, "s", negligible_s, TARGET_S)
+        return judge(estimate, sentence, "s of pickup time", negligible_s, TARGET_S)

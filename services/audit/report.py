@@ -19,16 +19,20 @@ from services.audit.observations import format_counts
 from services.audit.results import Audit, Verdict, get_title
 from services.cli.output import print_table
 
-PAY_NOTE = "Pay is before costs and excludes tips. Waiting and driving to pickups are not counted."
-TREND_NOTE = "The pay index compares trips of similar distance, duration and time of day. It starts at 100."
+PAY_NOTE = (
+    "Pay is before costs and excludes tips. Waiting and driving to pickups are not counted, so pay per hour is not a"
+    " wage. If fares include taxes or tolls, the take rate overstates the platform's share."
+)
+TREND_NOTE = "The pay index compares trips of equal distance, duration and, if known, time of day. It starts at 100."
 CAVEAT = (
     'Findings are associations, not proof of a rule or of intent, and "not found" does not mean fair. Not tested:'
     " attributes that are not listed, pay cuts for everyone, who gets the longer trips, bonuses, lockouts and"
     " deactivations."
 )
 CAPTION = (
-    "Estimates with confidence intervals, which hold together at 95 %. Filled points are findings. To the right of"
-    " zero, couriers with the attribute, or with more of it, are better off."
+    "Estimates with confidence intervals, which hold together at 95 %. Filled points are findings, and crosses"
+    " have too little data. To the right of zero, couriers with the attribute, or with more of it, are better off."
+    " Personalised pay is a spread, so it has no direction."
 )
 MODELS = {"pay": "difference in pay for similar trips (%)", "offers": "head start (seconds of pickup time)"}
 BY_LENGTH = {
@@ -46,6 +50,7 @@ BY_PERIOD = {
     "speed_kmh": "median km/h",
     "take_rate": "take rate",
 }
+SYMBOLS = {Verdict.FOUND: "circle", Verdict.NOT_FOUND: "circle-open", Verdict.TOO_LITTLE_DATA: "x-thin-open"}
 BLUE = "#0072B2"
 MARGIN = {"l": 20, "r": 20, "t": 40, "b": 30}
 
@@ -80,7 +85,7 @@ def build_audit_page(name: str, audit: Audit) -> Page:
     notes = Section("Input", "", ("notes",), [Row((note,)) for note in audit.notes], is_text=True)
     return Page(
         title=f"Audit of {name}",
-        lead=f"{_describe_input(audit)}.",
+        lead=f"{_describe_input(audit)}. {PAY_NOTE}",
         facts=audit.description.list_facts(),
         charts=[*_draw_description(audit.description), *draw_audits({"": audit})],
         sections=[*build_audit_sections(audit), *([notes] if audit.notes else [])],
@@ -167,7 +172,7 @@ def _draw_description(description: Description) -> list[CaptionedChart]:
             texts = [description.format_figure(row, key) for row in rows.values()]
 
             draw = figure.add_scatter if text == TREND_NOTE else figure.add_bar
-            draw(x=list(rows), y=values, text=texts, hoverinfo="x+text", marker_color=BLUE, **cell)
+            draw(x=list(rows), y=values, text=texts, hoverinfo="x+text", marker_color=BLUE, cliponaxis=False, **cell)
             figure.update_yaxes(
                 title=description.currency if is_money else None,
                 tickformat=".0%" if key in ("take_rate", "tip_share") else None,
@@ -220,11 +225,10 @@ def _draw_intervals(audit: Audit, tests: Sequence[str]) -> go.Scatter:
             "arrayminus": [effect - (finding.low or 0) for finding, effect in zip(findings, effects, strict=True)],
             "width": 0,
         },
-        marker_symbol=["circle" if finding.verdict is Verdict.FOUND else "circle-open" for finding in findings],
+        marker_symbol=[SYMBOLS[finding.verdict] for finding in findings],
         marker_size=[0 if finding.effect is None else 11 for finding in findings],
         marker_opacity=1,
-        text=[f" {finding.verdict}, no estimate" if finding.effect is None else "" for finding in findings],
-        textposition="middle right",
+        text=[f"{finding.verdict}: see the table" if finding.effect is None else "" for finding in findings],
         cliponaxis=False,
         hovertext=[finding.verdict.value for finding in findings],
         hoverinfo="x+text",

@@ -65,7 +65,7 @@ def judge(estimate: Estimate, sentence: str, unit: str, negligible: float, targe
     if largest < target:
         return Finding(Verdict.NOT_FOUND, f"Any difference is at most {largest:.1f} {unit}.", *estimate)
 
-    summary = f"Needs more offers: the difference could be from {estimate.low:.1f} to {estimate.high:.1f} {unit}."
+    summary = f"Needs more couriers or offers: it could be from {estimate.low:.1f} to {estimate.high:.1f} {unit}."
     return Finding(Verdict.TOO_LITTLE_DATA, summary, *estimate)
 
 
