@@ -293,9 +293,12 @@ class LatePickups:
 
     def __init__(self) -> None:
         self._next_check_us: dict[str, int] = {}
+        self._late_since_us: dict[str, int] = {}
 
-    def find(self, market: Market, job_ids: Iterable[str], now_us: int) -> Iterator[job_pb.Job]:
-        """Yield the late ones among these jobs, skipping those that cannot have become late since their last check."""
+    def find(self, market: Market, job_ids: Iterable[str], now_us: int) -> Mapping[str, int]:
+        """Return when each late job was first found. Skip jobs that cannot have become late since their last check."""
+        earlier_us = self._late_since_us
+        self._late_since_us = {}
         state = market.state
         self._next_check_us = {job_id: self._next_check_us.get(job_id, 0) for job_id in job_ids}
         for job_id, check_us in self._next_check_us.items():
@@ -306,11 +309,12 @@ class LatePickups:
             rules = state.get_job_policy(job).jobs
             delay_us = estimate_pickup_delay_us(state, job, now_us)
             if is_pickup_late(job, delay_us, rules, now_us):
-                yield job
+                self._late_since_us[job_id] = earlier_us.get(job_id, now_us)
             else:
                 overdue_us = now_us - timestamp_us(job.announced_pickup_time)
                 slack_us = duration_us(rules.late_tolerance) - max(delay_us, overdue_us)
                 self._next_check_us[job_id] = now_us + slack_us // self.MAX_DELAY_RATE
+        return self._late_since_us
 
 
 def stuck_jobs(market: Market, unreachable: waits.UnreachableJobs, now_us: int) -> Iterator[waits.StuckJob]:

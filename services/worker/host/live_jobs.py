@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from enum import IntEnum
 from zlib import crc32
 
@@ -118,11 +118,11 @@ class LiveJobs:
         """Return the rows without refreshing them."""
         return self._table[: len(self.ids)]
 
-    def find_late_pickups(self, now_us: int) -> list[job_pb.Job]:
-        """Return the jobs whose courier is late for the pickup. After a start, some can be missing for a moment."""
+    def find_late_pickups(self, now_us: int) -> Mapping[str, int]:
+        """Return since when each late pickup is known, by job. After a start, some can be missing for a moment."""
         self.refresh()
         rows = np.flatnonzero(self.known_rows()[:, Column.STATE] == ASSIGNED)
-        return list(self._late_pickups.find(self._memory().market, [self.ids[row] for row in rows.tolist()], now_us))
+        return self._late_pickups.find(self._memory().market, [self.ids[row] for row in rows.tolist()], now_us)
 
     def find_rows(self, job_ids: Iterable[str]) -> list[int]:
         """Return the row indices of those jobs that are in progress."""

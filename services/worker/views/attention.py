@@ -197,10 +197,9 @@ def _find_stuck_jobs(sources: OverviewSources) -> Iterator[oversight_pb.Attentio
 
 def _find_late_pickups(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
     kind = oversight_pb.ATTENTION_KIND_LATE_PICKUP
-    for job in sources.live_jobs.find_late_pickups(sources.runtime.clock.now()):
-        yield _build_jobs_item(
-            sources.runtime.market, kind, [job.job_id], job.courier_id, timestamp_us(job.assign_time)
-        )
+    market = sources.runtime.market
+    for job_id, since_us in sources.live_jobs.find_late_pickups(sources.runtime.clock.now()).items():
+        yield _build_jobs_item(market, kind, [job_id], queries.job(market, job_id).courier_id, since_us)
 
 
 def _find_lost_jobs(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:

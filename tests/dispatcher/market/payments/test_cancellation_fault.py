@@ -92,7 +92,7 @@ def test_the_client_sees_the_fee_of_a_postponement_first_and_can_read_why() -> N
 
 
 def is_on_desk(bench: PhoneBench, desk: LatePickups | None = None) -> bool:
-    return bool(list((desk or LatePickups()).find(bench.market, ["job"], bench.now)))
+    return "job" in (desk or LatePickups()).find(bench.market, ["job"], bench.now)
 
 
 @pytest.mark.parametrize("kind", ["JOB_KIND_RIDE", "JOB_KIND_DELIVERY"])
