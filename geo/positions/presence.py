@@ -65,11 +65,15 @@ class Presence:
 
 @dataclass(frozen=True, slots=True)
 class Sightings:
-    """One person's GPS fixes in chronological order, as equal-length columns of Unix microseconds and degrees."""
+    """One person's GPS fixes in chronological order, as equal-length columns of Unix microseconds and degrees.
+
+    ``rough_us`` lists the times of the fixes that count as evidence for pay, but are too inaccurate for dispatch.
+    """
 
     times_us: Ints
     latitudes: Floats
     longitudes: Floats
+    rough_us: tuple[int, ...] = ()
 
     @staticmethod
     @cache
@@ -79,7 +83,12 @@ class Sightings:
     def since(self, time_us: int) -> Sightings:
         """Return the sightings at or after ``time_us``."""
         first = int(np.searchsorted(self.times_us, time_us))
-        return Sightings(self.times_us[first:], self.latitudes[first:], self.longitudes[first:])
+        return Sightings(self.times_us[first:], self.latitudes[first:], self.longitudes[first:], self.rough_us)
+
+    def without_rough(self) -> Sightings:
+        """Return only the sightings that are accurate enough for dispatch."""
+        is_accurate = ~np.isin(self.times_us, self.rough_us)
+        return Sightings(self.times_us[is_accurate], self.latitudes[is_accurate], self.longitudes[is_accurate])
 
     def with_position(self, time_us: int, latitude: float, longitude: float) -> Sightings:
         """Return a copy with a new sighting inserted in chronological order."""
@@ -88,6 +97,7 @@ class Sightings:
             np.insert(self.times_us, index, time_us),
             np.insert(self.latitudes, index, latitude),
             np.insert(self.longitudes, index, longitude),
+            self.rough_us,
         )
 
 
@@ -131,7 +141,9 @@ def remove_outliers(sightings: Sightings, reach: Reach) -> Sightings:
 
     # The first and last sightings have only one neighbour each.
     is_outlier = np.r_[True, is_impossible] & np.r_[is_impossible, True]
-    return Sightings(sightings.times_us[~is_outlier], latitudes[~is_outlier], longitudes[~is_outlier])
+    return Sightings(
+        sightings.times_us[~is_outlier], latitudes[~is_outlier], longitudes[~is_outlier], sightings.rough_us
+    )
 
 
 def find_first_possible_us(

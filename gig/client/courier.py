@@ -146,12 +146,16 @@ class AsyncCourierClient(AsyncPerson):
         destination = None if to is None else to_position(to)
         self._send(set_destination=courier_pb.SetDestination(destination=destination))
 
-    async def report_position(self, at: AnyPosition, measured: datetime | None = None) -> None:
+    async def report_position(
+        self, at: AnyPosition, measured: datetime | None = None, *, accuracy_metres: float = 0
+    ) -> None:
         """Send a location update. Call this every few seconds, and at least every 30 s when stationary.
 
         Args:
             at: The position, as latitude and longitude in degrees.
             measured: The time of the GPS fix according to the device clock. Defaults to now.
+            accuracy_metres: The horizontal accuracy reported by the device: 0 if unknown, negative if the fix is
+                invalid. The server ignores inaccurate and invalid fixes for dispatch.
 
         Raises:
             InvalidRequest: ``measured`` has no time zone.
@@ -159,7 +163,7 @@ class AsyncCourierClient(AsyncPerson):
         point = to_position(at)
         stamp = to_timestamp(measured, "measured")
         measured_s = self._clock() if stamp is None else stamp.ToMicroseconds() / 1e6
-        self._session.add_position(point.latitude, point.longitude, measured_s)
+        self._session.add_position(point.latitude, point.longitude, measured_s, accuracy_metres)
 
     # --- offers and jobs
 

@@ -55,21 +55,26 @@ class _PositionBatch:
     def __init__(self) -> None:
         self._latitudes: list[float] = []
         self._longitudes: list[float] = []
+        self._accuracies_m: list[float] = []
         # By the device's clock, in Unix seconds.
         self._times_s: list[float] = []
 
     def __len__(self) -> int:
         return len(self._times_s)
 
-    def add(self, latitude: float, longitude: float, time_s: float) -> None:
+    def add(self, latitude: float, longitude: float, time_s: float, accuracy_m: float) -> None:
         """Add a position."""
         self._latitudes.append(latitude)
         self._longitudes.append(longitude)
+        self._accuracies_m.append(accuracy_m)
         self._times_s.append(time_s)
 
     def to_message(self) -> courier_pb.LocationBatch:
         """Build the batch message, omitting timestamps if the device clock is not set."""
         batch = courier_pb.LocationBatch(latitudes=self._latitudes, longitudes=self._longitudes)
+        if any(self._accuracies_m):
+            batch.accuracies_metres.extend(self._accuracies_m)
+
         start_s = min(self._times_s)
         if set_device_time(batch.start_time, start_s):
             batch.offsets_ms.extend(round(1000 * (time_s - start_s)) for time_s in self._times_s)
@@ -185,9 +190,9 @@ class CourierSession:
             raise outcome
         return outcome
 
-    def add_position(self, latitude: float, longitude: float, time_s: float) -> None:
+    def add_position(self, latitude: float, longitude: float, time_s: float, accuracy_m: float) -> None:
         """Add a position to the next batch. ``time_s`` is the device time in Unix seconds."""
-        self._batch.add(latitude, longitude, time_s)
+        self._batch.add(latitude, longitude, time_s, accuracy_m)
         if len(self._batch) >= self._batching.size:
             self._send_positions()
         elif self._batch_timer is None:

@@ -328,5 +328,5 @@ def validate_to_status(request: Message) -> status_pb2.Status | None:
 
 def count_positions(batch: courier_pb.LocationBatch) -> int:
     """Return how many positions to charge for a batch: the length of its longest column, from 1 to MAX_BATCH."""
-    length = max(len(batch.latitudes), len(batch.longitudes), len(batch.offsets_ms))
+    length = max(len(batch.latitudes), len(batch.longitudes), len(batch.offsets_ms), len(batch.accuracies_metres))
     return min(max(length, 1), MAX_BATCH)

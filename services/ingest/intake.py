@@ -1,7 +1,7 @@
 """Buffer location batches and apply them to the live index in bulk, for higher throughput.
 
 The intake also keeps each courier's GPS trail for the last two hours, which is used to verify pay and delayed progress
-reports.
+reports. Inaccurate fixes never move a courier, but most stay in the trail, so that poor reception does not hold pay.
 """
 
 from __future__ import annotations
@@ -9,22 +9,26 @@ from __future__ import annotations
 from array import array
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
 
+from dispatcher.core.commands import PositionUpdate
+from dispatcher.market.payments.odometer import MAX_SPEED_MPS, POSITION_ERROR_M
 from geo.positions.live_index import MAX_CLOCK_SKEW_MS, LiveIndex, PositionUpdates, Rejected
-from geo.positions.presence import Sightings
-from geo.units import Bools, Ints
+from geo.positions.presence import Reach, Sightings
+from geo.units import Bools, Floats, Ints, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.ingest.device_clocks import DeviceClocks
 from services.ingest.validation import (
     REASONS,
+    ZERO,
     BatchRefusal,
     RefusalNotices,
     build_refusal,
     find_shape_violation,
+    find_unusable,
     find_violations,
 )
 
@@ -43,8 +47,9 @@ class PositionTrail:
         self._times_ms = np.full((1024, SLOTS), -1, np.int64)
         # Degrees in single precision, which is exact to 2 m.
         self._places = np.zeros((1024, SLOTS, 2), np.float32)
+        self._is_rough = np.zeros((1024, SLOTS), bool)
 
-    def note(self, updates: PositionUpdates) -> None:
+    def note(self, updates: PositionUpdates, *, is_rough: bool = False) -> None:
         """Store positions, in any order. Keep only the newest position of each two-minute slot."""
         if not updates.numbers.size:
             return
@@ -65,6 +70,7 @@ class PositionTrail:
         self._times_ms[numbers, slots] = times
         self._places[numbers, slots, 0] = updates.latitudes[order]
         self._places[numbers, slots, 1] = updates.longitudes[order]
+        self._is_rough[numbers, slots] = is_rough
 
     def get_sightings(self, number: int) -> Sightings:
         """Return a courier's stored positions in order of time."""
@@ -75,12 +81,14 @@ class PositionTrail:
         slots = np.flatnonzero(times >= 0)
         slots = slots[np.argsort(times[slots])]
         places = self._places[number, slots].astype(np.float64)
-        return Sightings(times[slots] * 1000, places[:, 0], places[:, 1])
+        rough_us = times[self._is_rough[number]] * 1000
+        return Sightings(times[slots] * 1000, places[:, 0], places[:, 1], tuple(rough_us.tolist()))
 
     def _grow(self, number: int) -> None:
         while number >= len(self._times_ms):
             self._times_ms = np.concatenate([self._times_ms, np.full_like(self._times_ms, -1)])
             self._places = np.concatenate([self._places, np.zeros_like(self._places)])
+            self._is_rough = np.concatenate([self._is_rough, np.zeros_like(self._is_rough)])
 
 
 # --- Intake
@@ -130,6 +138,7 @@ class _Columns:
     items: list[PendingBatch]
     updates: PositionUpdates
     offsets_ms: Ints
+    accuracies_m: Floats
     received_ms: Ints
     lengths: Ints
     starts: Ints
@@ -139,17 +148,20 @@ class LocationIntake:
     """Processes location batches.
 
     Args:
-        index: Receives the newest valid position of each batch.
+        index: Receives the newest usable position of each batch.
         clocks: The estimates of the devices' clocks.
         report: Called with the error of a batch that the server cannot process.
         outcomes: Learns whether each batch was used.
-        trail: Receives all valid positions.
+        trail: Receives the positions that count as evidence for pay.
         wake: Called when something waits for the next drain.
+        is_planar: Returns whether positions are x and y, so that 0,0 is an ordinary place.
 
     Attributes:
         accepted: The number of accepted positions.
         refused: The number of batches with refused positions.
         reasons: The number of unused positions by reason.
+        ignored_batches: The number of consecutive batches without a usable fix, by courier number.
+        rough_fixes: The newest ignored fix that counts as evidence for pay, by courier number.
     """
 
     def __init__(
@@ -160,6 +172,7 @@ class LocationIntake:
         outcomes: RefusalNotices | None = None,
         trail: PositionTrail | None = None,
         wake: Callable[[], None] = lambda: None,
+        is_planar: Callable[[], bool] = lambda: False,
     ) -> None:
         self._index = index
         self._clocks = clocks
@@ -167,12 +180,15 @@ class LocationIntake:
         self._outcomes = outcomes
         self._trail = trail
         self._wake = wake
+        self._is_planar = is_planar
 
         self._after_drain: list[Callable[[], None]] = []
         self._waiting: list[PendingBatch] = []
         self.accepted = 0
         self.refused = 0
         self.reasons: Counter[str] = Counter(dict.fromkeys([*REASONS.values(), SHAPE, FAILED], 0))
+        self.ignored_batches: Counter[int] = Counter()
+        self.rough_fixes: dict[int, PositionUpdate] = {}
 
     @property
     def is_waiting(self) -> bool:
@@ -234,10 +250,12 @@ class LocationIntake:
     def _process(self, batches: list[PendingBatch]) -> None:
         columns = self._correct_times(_to_columns(batches))
         violations = find_violations(columns.updates, columns.offsets_ms, columns.received_ms)
-        is_valid = violations == 0
-        newest = self._find_newest(columns, is_valid)
+        faults = find_unusable(columns.updates, columns.accuracies_m, is_planar=self._is_planar())
+        faults[violations != 0] = 0  # count each fix only once
+        is_usable = (violations == 0) & (faults == 0)
+        newest = self._find_newest(columns, is_usable)
         self._refuse_invalid(columns, violations)
-        self.accepted += int(is_valid.sum())
+        self.accepted += int(is_usable.sum())
 
         has_newest = newest >= 0
         updates = columns.updates
@@ -250,10 +268,56 @@ class LocationIntake:
         self.reasons[STALE] += rejected.stale.size
         self.reasons[JUMP] += rejected.jumps.size
 
+        if faults.any():
+            self._ignore_unusable(columns, faults, has_newest)
+            self._keep_rough_fixes(columns, faults)
+
         if self._trail is not None:
-            self._trail.note(_select(columns, is_valid))
-        _report_ignored(columns, violations, newest, rejected)
-        self._report_outcomes(columns, violations, set(rejected.stale.tolist()))
+            self._trail.note(_select(columns, is_usable))
+        _report_ignored(columns, is_usable, newest, rejected)
+        self._report_outcomes(columns, violations, has_newest, set(rejected.stale.tolist()))
+
+    def _ignore_unusable(self, columns: _Columns, faults: Ints, has_usable: Bools) -> None:
+        """Count and report unusable fixes. Only a batch without any usable fix counts towards a notice."""
+        for index in np.flatnonzero(np.logical_or.reduceat(faults != 0, columns.starts)).tolist():
+            pending = columns.items[index]
+            start = columns.starts[index]
+            batch_faults = faults[start : start + columns.lengths[index]]
+
+            reasons = {}
+            for fault in np.unique(batch_faults[batch_faults != 0]).tolist():
+                indices = np.flatnonzero(batch_faults == fault).tolist()
+                reasons[REASONS[fault]] = len(indices)
+                if pending.ignore is not None:
+                    pending.ignore(courier_pb.RefusedPositions(fault=fault, indices=indices))
+            self.reasons.update(reasons)
+
+            if not has_usable[index] and self._outcomes is not None:
+                self.ignored_batches[pending.courier_number] += 1
+                self._outcomes.record_unused(pending.courier_number, reasons, pending.received_ms)
+
+    def _keep_rough_fixes(self, columns: _Columns, faults: Ints) -> None:
+        """Keep the ignored fixes that still count as evidence for pay.
+
+        A fix counts unless the courier's live position rules it out. Its accuracy never widens a tolerance, so
+        overstating the error gains nothing.
+        """
+        is_rough = (faults != 0) & (faults != ZERO)
+        fixes = _select(columns, is_rough)
+        latitudes, longitudes = map(from_e7_array, self._index.positions_e7(fixes.numbers))
+        reach = Reach(MAX_SPEED_MPS, POSITION_ERROR_M, self._is_planar())
+        travel_us = reach.min_travel_us(latitudes, longitudes, fixes.latitudes, fixes.longitudes)
+        is_possible = travel_us <= np.abs(fixes.times_ms - self._index.times_ms(fixes.numbers)) * 1000
+
+        for row in np.flatnonzero(is_possible).tolist():
+            number = fixes.numbers.item(row)
+            fix = PositionUpdate(fixes.latitudes.item(row), fixes.longitudes.item(row), fixes.times_ms.item(row) * 1000)
+            if fix.time_us >= self.rough_fixes.get(number, fix).time_us:
+                self.rough_fixes[number] = fix
+
+        is_rough[np.flatnonzero(is_rough)] = is_possible
+        if self._trail is not None:
+            self._trail.note(_select(columns, is_rough), is_rough=True)
 
     def _correct_times(self, columns: _Columns) -> _Columns:
         """Update the estimates of the devices' clocks, and return the columns with corrected times."""
@@ -294,14 +358,7 @@ class LocationIntake:
             updates.longitudes,
             updates.times_ms + np.repeat(new_offsets_ms, lengths),
         )
-        return _Columns(
-            items=columns.items,
-            updates=corrected,
-            offsets_ms=columns.offsets_ms,
-            received_ms=columns.received_ms,
-            lengths=lengths,
-            starts=starts,
-        )
+        return replace(columns, updates=corrected)
 
     def _find_newest(self, columns: _Columns, is_valid: Bools) -> Ints:
         """Return the row of each batch's newest valid position, or -1. The last one wins a tie."""
@@ -343,24 +400,26 @@ class LocationIntake:
             self._outcomes.record_unused(pending.courier_number, reasons, pending.received_ms)
         pending.refuse(refusal)
 
-    def _report_outcomes(self, columns: _Columns, violations: Ints, stale: set[int]) -> None:
+    def _report_outcomes(self, columns: _Columns, violations: Ints, has_usable: Bools, stale: set[int]) -> None:
         """Report for each batch of valid positions whether it was used or contained only old positions."""
         if self._outcomes is None:
             return
 
         invalid = np.logical_or.reduceat(violations != 0, columns.starts).tolist()
-        for pending, is_invalid in zip(columns.items, invalid, strict=True):
-            if is_invalid or pending.from_tracker:
+        for pending, is_invalid, is_usable in zip(columns.items, invalid, has_usable.tolist(), strict=True):
+            if is_usable:
+                self.ignored_batches.pop(pending.courier_number, None)
+            if is_invalid or not is_usable:
                 continue
             if pending.courier_number not in stale:
                 self._outcomes.record_used(pending.courier_number)
-            elif not pending.skips_ack:
+            elif not pending.skips_ack and not pending.from_tracker:
                 self._outcomes.record_unused(
                     pending.courier_number, {STALE: len(pending.batch.latitudes)}, pending.received_ms
                 )
 
 
-def _report_ignored(columns: _Columns, violations: Ints, newest: Ints, rejected: Rejected) -> None:
+def _report_ignored(columns: _Columns, is_usable: Bools, newest: Ints, rejected: Rejected) -> None:
     """Report valid positions that the live index has rejected: all of a stale batch, or the newest if it jumps."""
     stale = set(rejected.stale.tolist())
     jumps = set(rejected.jumps.tolist())
@@ -371,7 +430,7 @@ def _report_ignored(columns: _Columns, violations: Ints, newest: Ints, rejected:
         if pending.ignore is None or row < 0:
             continue
         if pending.courier_number in stale:
-            valid_indices = np.flatnonzero(violations[start : start + len(pending.batch.latitudes)] == 0).tolist()
+            valid_indices = np.flatnonzero(is_usable[start : start + len(pending.batch.latitudes)]).tolist()
             pending.ignore(courier_pb.RefusedPositions(fault=courier_pb.POSITION_FAULT_STALE, indices=valid_indices))
         elif pending.courier_number in jumps:
             pending.ignore(courier_pb.RefusedPositions(fault=courier_pb.POSITION_FAULT_JUMP, indices=[row - start]))
@@ -384,11 +443,7 @@ def _to_columns(batches: list[PendingBatch]) -> _Columns:
     numbers = np.fromiter((pending.courier_number for pending in batches), np.int64, count)
     starts_ms = np.fromiter((_get_start_ms(pending) for pending in batches), np.int64, count)
     received_ms = np.fromiter((pending.received_ms for pending in batches), np.int64, count)
-    has_offsets = np.fromiter((len(pending.batch.offsets_ms) > 0 for pending in batches), bool, count)
-
-    offsets = np.zeros(int(lengths.sum()), np.int64)
-    if has_offsets.any():
-        offsets[np.repeat(has_offsets, lengths)] = _concatenate("q", (pending.batch.offsets_ms for pending in batches))
+    offsets = _concatenate_optional("q", [pending.batch.offsets_ms for pending in batches], lengths)
 
     updates = PositionUpdates(
         np.repeat(numbers, lengths),
@@ -400,6 +455,7 @@ def _to_columns(batches: list[PendingBatch]) -> _Columns:
         items=batches,
         updates=updates,
         offsets_ms=offsets,
+        accuracies_m=_concatenate_optional("d", [pending.batch.accuracies_metres for pending in batches], lengths),
         received_ms=np.repeat(received_ms, lengths),
         lengths=lengths,
         starts=np.cumsum(lengths) - lengths,
@@ -421,6 +477,15 @@ def _concatenate(code: str, columns: Iterable[Any]) -> np.ndarray:
     for column in columns:
         joined.fromlist(column[:])
     return np.frombuffer(joined, np.dtype(code))
+
+
+def _concatenate_optional(code: str, columns: list[Any], lengths: Ints) -> np.ndarray:
+    """Concatenate repeated fields, with ``lengths[i]`` zeros in place of an empty field i."""
+    joined = np.zeros(int(lengths.sum()), np.dtype(code))
+    has_values = np.fromiter(map(bool, columns), bool, len(columns))
+    if has_values.any():
+        joined[np.repeat(has_values, lengths)] = _concatenate(code, columns)
+    return joined
 
 
 def _get_start_ms(pending: PendingBatch) -> int:

@@ -11,7 +11,7 @@ import numpy as np
 from dispatcher.core.messages import value_names
 from dispatcher.core.times import duration
 from geo.positions.live_index import MAX_CLOCK_SKEW_MS, MAX_UPDATE_AGE_MS, PositionUpdates, has_impossible_position
-from geo.units import Ints
+from geo.units import Floats, Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.calls.contract import MAX_BATCH
 
@@ -24,11 +24,16 @@ MAX_TIME_S = 7_258_118_400
 NANOS = 1_000_000_000
 # The largest number of invalid positions that the message describes in words. It lists all of them by index.
 MAX_IN_WORDS = 10
+# Less accurate fixes typically come from cell towers, or from a phone with precise location turned off.
+MAX_ACCURACY_M = 500
 
 IMPOSSIBLE = courier_pb.POSITION_FAULT_IMPOSSIBLE
 OFFSET = courier_pb.POSITION_FAULT_OFFSET
 TOO_OLD = courier_pb.POSITION_FAULT_TOO_OLD
 FUTURE = courier_pb.POSITION_FAULT_FUTURE
+INACCURATE = courier_pb.POSITION_FAULT_INACCURATE
+INVALID = courier_pb.POSITION_FAULT_INVALID
+ZERO = courier_pb.POSITION_FAULT_ZERO
 # Names of the violations, for example in metrics.
 REASONS = {value: name for value, name in value_names(courier_pb.PositionFault).items() if value}
 
@@ -63,8 +68,9 @@ def find_shape_violation(batch: courier_pb.LocationBatch) -> tuple[str, str] | N
         return "locations.latitudes", f"must hold 1 to {MAX_BATCH} positions, not {count}"
     if len(batch.longitudes) != count:
         return "locations.longitudes", f"must have as many values as latitudes ({count}), not {len(batch.longitudes)}"
-    if len(batch.offsets_ms) not in (0, count):
-        return "locations.offsets_ms", f"must be empty, or have as many values as latitudes ({count})"
+    for column in ("offsets_ms", "accuracies_metres"):
+        if len(getattr(batch, column)) not in (0, count):
+            return f"locations.{column}", f"must be empty, or have as many values as latitudes ({count})"
 
     for name in ("start_time", "client_time"):
         if batch.HasField(name):
@@ -88,6 +94,19 @@ def find_violations(updates: PositionUpdates, offsets_ms: Ints, received_ms: Int
     violations[offsets_ms > MAX_OFFSET_MS] = OFFSET
     violations[has_impossible_position(updates)] = IMPOSSIBLE
     return violations
+
+
+def find_unusable(updates: PositionUpdates, accuracies_m: Floats, *, is_planar: bool) -> Ints:
+    """Return the PositionFault of each fix that cannot locate its courier, and 0 for the others; shape (n,).
+
+    Unlike violations, these faults occur in correct apps, so such fixes are ignored without an error.
+    """
+    faults = np.zeros(accuracies_m.size, np.int64)
+    faults[accuracies_m > MAX_ACCURACY_M] = INACCURATE
+    faults[(accuracies_m < 0) | np.isnan(accuracies_m)] = INVALID
+    if not is_planar:
+        faults[(updates.latitudes == 0) & (updates.longitudes == 0)] = ZERO
+    return faults
 
 
 def build_refusal(batch: courier_pb.LocationBatch, violations: Ints, times_ms: Ints, received_ms: int) -> BatchRefusal:
@@ -155,6 +174,9 @@ _CAUSES = {
     "shape": "the columns of the batch do not fit together",
     "failed": "the server could not process them",
     "stale": "they are older than the known position: the device's clock may be behind",
+    "inaccurate": f"their accuracy is worse than {MAX_ACCURACY_M} m",
+    "invalid": "the device marked them as invalid",
+    "zero": "latitude and longitude are both 0",
 }
 
 Notify = Callable[[int, courier_pb.Notice], None]
@@ -197,7 +219,7 @@ class RefusalNotices:
             self._streaks[number] = _Streak(notified_ms=received_ms)
 
     def record_used(self, number: int) -> None:
-        """End the streak, because a whole batch was used."""
+        """End the streak, because a batch was used."""
         streak = self._streaks.get(number)
         if streak is not None:
             streak.batches = 0
@@ -210,6 +232,8 @@ def build_notice(batches: int, reasons: Mapping[str, int], offset_ms: int | None
     causes = "; ".join(f"{count} because {_CAUSES[reason]}" for reason, count in sorted(reasons.items()))
     if main_reason in ("future", "too_old", "stale"):
         remedy = "Set the device's date and time automatically."
+    elif main_reason in ("inaccurate", "invalid", "zero"):
+        remedy = "Turn on precise location, or go outside."
     else:
         remedy = "Update the app, or report the problem to its developer."
 

@@ -113,6 +113,13 @@ async def test_steps_without_a_connection_count_from_when_they_happened(market, 
     assert (timestamp_us(done.end_time), timestamp_us(done.end_report_time)) == (ended_us, market.clock.now())
 
 
+async def test_the_accuracy_of_a_position_reaches_the_server(market, rider, courier) -> None:
+    await accepted_job(market, rider, courier, courier.events())
+    await courier.report_position(THERE, accuracy_metres=900)
+    await courier.flush()
+    assert market.host.positions.intake.reasons["inaccurate"] == 1
+
+
 async def test_a_prompt_step_counts_from_its_arrival(market, rider, courier) -> None:
     job = await accepted_job(market, rider, courier, courier.events())
     await courier.arrive(job)

@@ -57,7 +57,7 @@ def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Conte
         return job.job_id
 
     _check_request(state, job, request)
-    position = context.live.seen(job.courier_id)
+    position = state.position_for_pay(job.courier_id, context.live.seen(job.courier_id))
     new_job = copy_message(job)
     for price in (new_job.fare, new_job.pay):
         remove_lines(price, METER)

@@ -285,7 +285,7 @@ def get_pricing_position(state: MarketState, job: job_pb.Job, at_us: int, contex
     """Return the position from which a choice at ``at_us`` is priced, or None for the last stop."""
     if at_us < context.now_us - LATE_CHOICE_US:
         return None
-    return disclose_to_client(state, job, context.live.seen(job.courier_id))
+    return disclose_to_client(state, job, state.position_for_pay(job.courier_id, context.live.seen(job.courier_id)))
 
 
 def _convert_pause_to_service(job: job_pb.Job, index: int, at_us: int) -> tuple[job_pb.Job, int]:

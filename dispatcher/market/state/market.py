@@ -310,6 +310,13 @@ class MarketState:
             return types_pb.Position(latitude=update.latitude, longitude=update.longitude)
         return self.columns.last_position(self.courier_index[courier_id])
 
+    def position_for_pay(self, courier_id: str, update: PositionUpdate | None) -> PositionUpdate | None:
+        """Return the live position ``update``, or a newer inaccurate fix, so that poor reception costs no pay."""
+        if self.phones is None or update is None:
+            return update
+        rough_fix = self.phones.rough_fixes.get(self.courier_index[courier_id], update)
+        return rough_fix if rough_fix.time_us > update.time_us else update
+
     def position_delta(self, courier_id: str, update: PositionUpdate | None) -> PositionDelta:
         """Return how the position from a courier's phone differs from the log."""
         if update is None:

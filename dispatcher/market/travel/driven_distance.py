@@ -49,7 +49,7 @@ def _end_leg_at_phone(state: MarketState, event: Event, kind: str, live: Live) -
     if body.courier_id not in state.couriers:
         return
 
-    update = live.seen(body.courier_id)
+    update = state.position_for_pay(body.courier_id, live.seen(body.courier_id))
     courier = state.couriers[body.courier_id]
     if not update or courier.job_ids[:] != [body.job_id]:
         return

@@ -84,24 +84,37 @@ class Trackers:
 
 
 def read(query: dict[str, str], _kind: type[Message], body: bytes) -> courier_pb.ReportLocationsRequest:
-    """Return the position in a query, a form or JSON. Speed and all other values are ignored. Raises InvalidField."""
+    """Parse a fix and its accuracy from a query, a form or JSON, ignoring other values. Raises InvalidField."""
     try:
         if body.lstrip().startswith(b"{"):
             values = json.loads(body)["location"]
             latitude = values["coords"]["latitude"]
             longitude = values["coords"]["longitude"]
+            accuracy = values["coords"].get("accuracy")
         else:
             values = query | dict(parse_qsl(body.decode()))
             latitude = values["lat"]
             longitude = values["lon"]
+            accuracy = values.get("accuracy")
 
         batch = courier_pb.LocationBatch(
             latitudes=[float(latitude)], longitudes=[float(longitude)], start_time=_parse_time(values["timestamp"])
         )
+        batch.accuracies_metres.append(_parse_accuracy(accuracy, values.get("valid")))
     except (LookupError, TypeError, ValueError, OverflowError, RecursionError):
         raise InvalidField("location", "needs lat, lon and timestamp, or in JSON coords and timestamp") from None
 
     return courier_pb.ReportLocationsRequest(courier_id=ME, locations=batch)
+
+
+def _parse_accuracy(accuracy: Any, valid: Any) -> float:
+    """Return the accuracy in metres, -1 for a fix marked as invalid, or 0 if it is missing or unreadable."""
+    if str(valid).lower() in ("false", "0"):
+        return -1
+    try:
+        return float(accuracy)
+    except (TypeError, ValueError):
+        return 0
 
 
 def _parse_time(value: Any) -> Timestamp:

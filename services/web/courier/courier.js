@@ -243,6 +243,18 @@ const warning = (text) => [text, null, () => el("p", { class: "notice warn" }, t
 
 const isOld = ({ time }) => localDate(time) !== localDate(shift.now());
 
+/** Return a warning if the phone or the server has no usable position. */
+function positionWarning() {
+  if (device.place.problem) return warning(device.place.problem);
+  if (link.isAway) return null;
+  const { fixesIgnored, stale } = state.work.livePosition ?? {};
+  if (fixesIgnored)
+    return warning(
+      gettext("Your position is too inaccurate. To keep getting offers, turn on precise location or go outside."),
+    );
+  return stale && warning(gettext("The server has no recent position of you. You get no offers until it has one."));
+}
+
 /** Return the short line for the notices of one action, followed by their explanations. Warnings stay in full view. */
 function summarise(notices) {
   const warnings = notices.filter(({ tone }) => tone !== "info").map(({ text }) => text);
@@ -309,7 +321,6 @@ const hasOfferOrJob = () => Boolean(openQuestion(state.work) || (shift.isOnline(
 function drawAlerts(isOnline) {
   const isBusy = hasOfferOrJob();
   $("setup").hidden = isBusy || device.isSimulated;
-  const isStale = state.work.livePosition?.stale && !link.isAway;
   const groups = [...Map.groupBy(state.notices, ({ group, text }) => group ?? text).values()];
   // A refused report needs a call, so it stays in sight. Between shifts, one other notice is enough.
   const shown = groups.filter(
@@ -324,10 +335,7 @@ function drawAlerts(isOnline) {
       .map((entry) => [entry.key, null, () => wrongCodeCard(entry)]),
     ...stuckReports().map((entry) => [`stuck ${entry.key}`, outbox.stuck.get(entry).status, () => stuckCard(entry)]),
     newest,
-    isOnline &&
-      (device.place.problem
-        ? warning(device.place.problem)
-        : isStale && warning(gettext("The server has no recent position of you. You get no offers until it has one."))),
+    isOnline && positionWarning(),
     isOnline && !isBusy && isSilent() && ["sound", null, () => button(gettext("Turn on the sound of offers"), draw)],
     isOnline &&
       shift.isClosing() &&

@@ -61,7 +61,7 @@ export function follow(isWanted, changed) {
   Object.assign(place, { position: null, problem: "" });
   if (follows) {
     watch = navigator.geolocation.watchPosition(
-      (reading) => set(positionOf(reading), ""),
+      (reading) => set({ ...positionOf(reading), accuracy: Math.round(reading.coords.accuracy) }, ""),
       (error) => set(null, helpFor(error)),
       PRECISE,
     );

@@ -129,11 +129,11 @@ export async function add(method, request, about = {}) {
  * Keep a position with the present time. Positions and reports leave in their order, because the server checks each
  * report against them.
  */
-export function addPosition({ latitude, longitude }) {
+export function addPosition({ latitude, longitude, accuracy }) {
   const last = entries.at(-1);
   if (!last?.positions || sending.has(last) || last.positions.length === BATCH)
     entries.push({ key: ++lastKey, positions: [] });
-  entries.at(-1).positions.push({ latitude, longitude, time: Date.now() });
+  entries.at(-1).positions.push({ latitude, longitude, accuracy, time: Date.now() });
   return keep(entries.at(-1));
 }
 
@@ -149,6 +149,7 @@ function batchOf(positions) {
   return {
     latitudes: positions.map(({ latitude }) => latitude),
     longitudes: positions.map(({ longitude }) => longitude),
+    accuraciesMetres: positions.map(({ accuracy }) => accuracy ?? 0),
     clientTime: timestamp(now / 1000),
     ...times,
   };

@@ -22,7 +22,7 @@ export const trackerSection = (courierId) =>
       ),
       copyField(
         "OsmAnd",
-        `${location.origin}/osmand/${key}?lat={0}&lon={1}&timestamp={2}`,
+        `${location.origin}/osmand/${key}?lat={0}&lon={1}&timestamp={2}&accuracy={3}`,
         gettext(
           "Enter it under Trip recording, Online tracking. Choose an interval of 15 seconds, and start a recording.",
         ),

@@ -159,6 +159,18 @@ async def test_a_key_ends_with_the_sign_out_or_erasure_of_its_person(site: Site,
     assert ("bakery" not in str(await site.market.log())) == erases
 
 
+async def test_a_tracker_passes_on_accuracy_and_validity(site: Site) -> None:
+    key = await site.tracker()
+    await site.go_online()
+    coords = {"latitude": NEARBY, "longitude": HERE[1], "accuracy": 900}
+    location = {"timestamp": site.market.clock.now() // SECOND, "coords": coords}
+    assert (await site.http.post(f"/osmand/{key}", json={"location": location})).ok
+    for values in ({"accuracy": 900}, {"valid": "false"}, {"accuracy": "8.5"}, {"accuracy": ""}):
+        assert await site.send(key, **values) == 200
+    assert +site.market.host.positions.intake.reasons == {"inaccurate": 2, "invalid": 1}
+    assert site.accepted == 2
+
+
 @pytest.mark.parametrize("form", ["osmand", "query", "form", "json"])
 async def test_a_tracker_moves_its_courier_in_each_form(site: Site, form: str) -> None:
     key = await site.tracker()

@@ -163,13 +163,19 @@ def test_only_the_position_with_a_future_time_is_refused(offset: int, fault: str
 def test_unused_positions_are_counted_by_reason() -> None:
     intake = intake_of(LiveIndex())
     tried = {
-        "shape": [courier_pb.LocationBatch(latitudes=[1.0, 2.0], longitudes=[1.0])],
+        "shape": [
+            courier_pb.LocationBatch(latitudes=[1.0, 2.0], longitudes=[1.0]),
+            courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[5, 5]),
+        ],
         "impossible": [courier_pb.LocationBatch(latitudes=[91.0, 1.0], longitudes=[1.0, 1.0])],
         "offset": [courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], offsets_ms=[DAY_MS + 1])],
         "stale": [located(1.0, 1.0, NOW_MS), located(1.0, 1.0, NOW_MS - 5)],
         "too_old": [located(1.0, 1.0, NOW_MS - MAX_UPDATE_AGE_MS - 1)],
         "future": [located(1.0, 1.0, NOW_MS + MAX_CLOCK_SKEW_MS + 1)],
         "jump": [located(1.0, 1.0, NOW_MS), located(9.0, 9.0, NOW_MS)],
+        "inaccurate": [courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[501])],
+        "invalid": [courier_pb.LocationBatch(latitudes=[1.0], longitudes=[1.0], accuracies_metres=[-1])],
+        "zero": [located(0.0, 0.0, NOW_MS)],
     }
     before: Counter[str] = Counter(dict.fromkeys(intake.reasons, 0))
     assert set(tried) | {"failed"} == set(before)
@@ -180,6 +186,14 @@ def test_unused_positions_are_counted_by_reason() -> None:
         grown = {name: count - before[name] for name, count in intake.reasons.items() if count > before[name]}
         assert set(grown) == {reason}
         before = Counter(intake.reasons)
+
+
+def test_a_planar_market_accepts_its_origin() -> None:
+    index = LiveIndex()
+    intake = LocationIntake(index, DeviceClocks(lambda _number: 0), is_planar=lambda: True)
+    intake.add(PendingBatch(courier_number=1, batch=located(0, 0, NOW_MS), received_ms=NOW_MS, refuse=lambda _: None))
+    intake.drain()
+    assert index.last_ms(1) == NOW_MS
 
 
 def located(latitude: float, longitude: float, time_ms: int) -> courier_pb.LocationBatch:

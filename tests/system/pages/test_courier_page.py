@@ -154,6 +154,15 @@ def dollars(minor_units: int) -> str:
     return f"${minor_units / 100:.2f}"
 
 
+async def test_a_courier_is_told_to_turn_on_precise_location(shift: Shift) -> None:
+    page = shift.phone.page
+    await shift.phone.go_online("Car")
+    for accuracy in (3000, 3001, 3002):
+        async with page.expect_request(lambda request, sent=f"[{accuracy}]": sent in (request.post_data or "")):
+            await page.context.set_geolocation({"latitude": shift.latitude, "longitude": 1, "accuracy": accuracy})
+    await expect(page.get_by_text("turn on precise location")).to_be_visible()
+
+
 async def test_a_driver_sees_a_ride_in_words_and_adds_a_toll_and_a_rating_without_a_network(shift: Shift) -> None:
     phone = shift.phone
     page = phone.page

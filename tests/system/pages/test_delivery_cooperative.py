@@ -211,7 +211,7 @@ async def send_positions(traccar: str, osmand: str, row: Locator, now: datetime)
     location = {"timestamp": now.isoformat(), "coords": nearby | {"speed": -1}}
     await post(traccar, {"device_id": "4711", "location": location})
     assert await row.evaluate(LIVE_POSITION) == pytest.approx(nearby, abs=1e-6)
-    address = osmand.format(latitude, longitude, int(now.timestamp() * 1000))
+    address = osmand.format(latitude, longitude, int(now.timestamp() * 1000), 8.0)
     assert (await row.page.request.get(address)).ok
 
 

@@ -73,7 +73,7 @@ def test_the_arithmetic_of_a_guarantee_is_translated_with_its_inner_parts() -> N
     line = floors.build_top_up_line([rule], {floors.TRIP: (610 * SECOND, 4720)}, 300, "USD")
     assert line is not None
     assert plain(format_record_reason(line, GERMAN)) == (
-        "Garantie pro Fahrt: (1,36 $/Meile × 2,933 Meilen + 0,583 $/min × 10 min 10 s) / 58 % Auslastung, "
+        "Garantie pro Fahrt: (1,36 $/Meile × 2,933 Meilen (geschätzt) + 0,583 $/min × 10 min 10 s) / 58 % Auslastung, "
         "mindestens 5,00 $ − 3,00 $ bereits verdient"
     )
 
