@@ -49,11 +49,12 @@ groups:
           runbook_url: "{{ $externalLabels.page }}/runbook#OrdersRejected"
       - alert: PayShareFell
         # The share also varies with the mix of trips, so a small fall counts only after a policy change.
+        # The latest known share is used, so that a night without jobs does not look like a recovery.
         expr: >-
-          gig:pay_share:fall > 0.25
-          or gig:pay_share:fall > 0.1
-          and max by (market) (max_over_time(gig_policy_version[7d]))
-          > min by (market) (min_over_time(gig_policy_version[7d]))
+          1 - last_over_time(gig:pay_share:ratio1h[3d])
+          / (quantile_over_time(0.5, gig:pay_share:usual[7d] offset 30m) > 0)
+          > (0.1 * group by (market) (changes(gig_policy_version[7d]) > 0)
+          or 0.25 * group by (market) (gig_policy_version))
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -323,11 +324,11 @@ groups:
           description: "Shops and other systems are getting order updates late. Check gig_feed_errors_total and the `gig feed run` log. NATS or the database may be too slow."
           runbook_url: "{{ $externalLabels.page }}/runbook#FeedBehind"
       - alert: ProcessLost
-        expr: up{job="gig-dispatch", role!~"|server"} == 0
+        expr: up{job="gig-dispatch", role!~"|server"} == 0 or increase(gig_bus_reconnects_total[10m]) > 3
         for: 30s
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.process }} is not responding"
+          summary: "{{ $labels.role }} {{ $labels.process }} is not responding, or keeps losing its NATS connection"
           description: "Other processes take over its work, but the cluster has less capacity. Check the process's log and restart it. This alert clears ten minutes after the process went down."
           runbook_url: "{{ $externalLabels.page }}/runbook#ProcessLost"
   - name: gig_monitoring

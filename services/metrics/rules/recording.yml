@@ -41,11 +41,6 @@ groups:
       # Leaving out the time under alert keeps a pay cut from becoming the baseline for a week.
       - record: gig:pay_share:usual
         expr: gig:pay_share:ratio1h unless on (market) ALERTS{alertname="PayShareFell"}
-      # The latest known share is used, so that a night without jobs does not look like a recovery.
-      - record: gig:pay_share:fall
-        expr: >-
-          1 - last_over_time(gig:pay_share:ratio1h[3d])
-          / (quantile_over_time(0.5, gig:pay_share:usual[7d] offset 30m) > 0)
   - name: gig_automation
     rules:
       - record: gig:explanation_coverage:ratio

@@ -124,11 +124,12 @@ def test_panels_and_rules_use_every_metric_and_no_other() -> None:
     assert used | metrics_in(" ".join(event.expr for event in EVENTS)) == exported | recorded
 
 
-def test_the_rule_of_totals_records_those_that_panels_read() -> None:
+def test_the_rule_of_totals_records_those_that_panels_and_rules_read() -> None:
     (pattern,) = re.findall(r"__name__=~'(.*?)'", RULES["gig:totals"])
     suffixes = {"gauge": [""], "counter": ["_total"], "histogram": ["_bucket", "_count", "_sum"]}
     names = [metric.name + suffix for metric in METRICS for suffix in suffixes[metric.kind.value]]
     exprs = " ".join(expr for panel in DECLARED.values() for expr in panel.queries.values())
+    exprs += " ".join(RULES.values())
     assert set(re.findall(r'metric="(.*?)"', exprs)) == {name for name in names if re.fullmatch(pattern, name)}
 
 

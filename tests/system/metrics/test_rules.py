@@ -286,6 +286,7 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
     ),
     "WebhooksBehind": (20, [f"gig_webhooks_failing{{{M}}} 1+0x300"], [f"gig_webhooks_failing{{{M}}} 0+0x300"]),
     "FeedBehind": (5, [f"gig_feed_lag_seconds{{{M}}} 61+0x300"], [f"gig_feed_lag_seconds{{{M}}} 60+0x300"]),
+    "ProcessLost: reconnects": (15, ["gig_bus_reconnects_total 0+1x300"], ["gig_bus_reconnects_total 3+0x300"]),
     "ProcessLost": (
         5,
         ['up{job="gig-dispatch", role="edge"} 0+0x300'],
