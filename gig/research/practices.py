@@ -7,7 +7,7 @@ Example::
     variant = research.Variant("unfair", pay=research.practices.personalised_pay, matcher="decline_penalty:300")
 """
 
-from load_tests.simulation.practices import (
+from load_tests.simulation.replay.practices import (
     decline_penalty,
     pay_by_acceptance,
     pay_by_group,

@@ -22,7 +22,7 @@ from load_tests.experiments import design, preparing
 from load_tests.experiments.experiment import run_experiment
 from load_tests.experiments.options import open_workers
 from load_tests.simulation.behaviour.protocol import Choice
-from load_tests.simulation.practices import load_plugins
+from load_tests.simulation.replay.practices import load_plugins
 from load_tests.simulation.replay.profiles import PayProblem
 from load_tests.traces.errors import ExperimentError
 from load_tests.traces.reading import Trace

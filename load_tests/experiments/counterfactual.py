@@ -47,7 +47,7 @@ from load_tests.experiments.report.measure_rows import format_number
 from load_tests.experiments.repricing import METHOD, build_earnings_table, build_repricing_page, reprice_log
 from load_tests.experiments.workers import Workers
 from load_tests.simulation.behaviour.settings import Behaviour
-from load_tests.simulation.practices import load_plugins
+from load_tests.simulation.replay.practices import load_plugins
 from load_tests.simulation.replay.window import find_default_window, parse_window
 from load_tests.traces.columns import to_utc_us
 from load_tests.traces.errors import ExperimentError, TraceError, exit_on_trace_error

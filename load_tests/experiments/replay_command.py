@@ -37,7 +37,7 @@ from load_tests.experiments.reactions import describe_reactions, find_varied_fie
 from load_tests.experiments.report.headlines import format_headlines, format_table
 from load_tests.experiments.workers import Workers
 from load_tests.simulation.instances.instance_replay import INSTANCE_FORMATS, replay_instance, show_result
-from load_tests.simulation.practices import PRACTICES
+from load_tests.simulation.replay.practices import PRACTICES
 from load_tests.simulation.replay.travel_error import measure_travel_error
 from load_tests.simulation.replay.window import get_market_zone
 from load_tests.traces.errors import exit_on_trace_error

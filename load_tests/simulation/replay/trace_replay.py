@@ -27,10 +27,10 @@ from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest, GoO
 from load_tests.simulation.behaviour import choices
 from load_tests.simulation.behaviour.population import Population
 from load_tests.simulation.engine import Action, EventSink, Priority, Simulation
-from load_tests.simulation.practices import check_pay_practice
 from load_tests.simulation.replay.client_requests import ClientRequests
 from load_tests.simulation.replay.idle_time import IdleTime, SimulatedCourier
 from load_tests.simulation.replay.outcome import Record
+from load_tests.simulation.replay.practices import check_pay_practice
 from load_tests.simulation.replay.profiles import Profiles
 from load_tests.simulation.replay.recorded_reviews import RecordedReviews
 from load_tests.simulation.replay.scenario import Scenario, build_profile

@@ -20,7 +20,7 @@ from gig import research
 from load_tests.experiments.design import Experiment, Variant, plan_runs
 from load_tests.experiments.provenance import pack_plugins, unpack_plugins
 from load_tests.simulation.behaviour import settings
-from load_tests.simulation.practices import load_plugins
+from load_tests.simulation.replay.practices import load_plugins
 from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import TraceReplay
 from load_tests.traces.generated import generate_day

@@ -25,7 +25,7 @@ from geo.units import Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from load_tests.simulation.behaviour import settings
-from load_tests.simulation.practices import load_plugins
+from load_tests.simulation.replay.practices import load_plugins
 from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import replay_day
 from load_tests.traces.generated import generate_day

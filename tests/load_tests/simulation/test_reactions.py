@@ -26,8 +26,8 @@ from load_tests.experiments.reactions import (
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.behaviour.protocol import Choice, built_in_behaviour
 from load_tests.simulation.behaviour.settings import Behaviour
-from load_tests.simulation.practices import load_plugins
 from load_tests.simulation.replay.outcome import Record
+from load_tests.simulation.replay.practices import load_plugins
 from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import replay_day
 from load_tests.traces.errors import TraceError
