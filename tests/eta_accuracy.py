@@ -20,6 +20,7 @@ from rich.progress import track
 from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND
+from dispatcher.market import queries
 from dispatcher.market.queries.tracking import JobCouriers
 from geo.positions.live_index import LiveIndex, PositionUpdates
 from geo.positions.presence import Sightings
@@ -80,7 +81,7 @@ def drive(trips: list[Trip]) -> list[list[int]]:
             start_ride(harness, str(step), trips[step])
             fixes_ahead[str(step)] = trips[step].copy()
 
-        numbers = np.array([harness.market.state.courier_index[ride_id] for ride_id in fixes_ahead])
+        numbers = queries.courier_numbers(harness.market, list(fixes_ahead))
         latitudes, longitudes = np.array([fixes.pop(0) for fixes in fixes_ahead.values()]).T
         positions.update(PositionUpdates(numbers, latitudes, longitudes, np.full(len(numbers), harness.now // 1000)))
 

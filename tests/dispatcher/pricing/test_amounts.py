@@ -93,8 +93,8 @@ def test_amounts_fit_for_the_most_expensive_policies_and_the_longest_trips(data:
         try:
             work(data, harness, f"job-{number}")
         except InvalidField as error:
-            refused.add(error.field)
-    assert refused <= {"spec.dropoff.position"}
+            refused.add(error.reason)
+    assert refused <= {"TRIP_TOO_LONG"}
     if not queries.courier(harness.market, "bo").job_ids:
         harness.do(Command(GoOfflineRequest(courier_id="bo")))
     check = LedgerCheck()
