@@ -11,7 +11,7 @@ from importlib.metadata import version
 from time import perf_counter
 
 from aiohttp import web
-from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, Info, ProcessCollector
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
 from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
@@ -133,8 +133,8 @@ def make_process_registry() -> CollectorRegistry:
     """Return a registry that has the version, CPU time, memory and open files of this process."""
     registry = CollectorRegistry()
     ProcessCollector(registry=registry)
-    build = Info("gig_build", "The installed version of gig-dispatch", registry=registry)
-    build.info({"version": version("gig-dispatch")})
+    build = Gauge("gig_build_info", "Always 1, labelled with the running version", ["version"], registry=registry)
+    build.labels(version("gig-dispatch")).set(1)
     return registry
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from dispatcher.core.messages import value_names
 from dispatcher.core.money import get_minor_units_per_unit
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.measures.accumulators import Histogram, on
 from dispatcher.measures.declaration import counter, declare_market_metrics, gauge, histogram, to_sample, to_samples
 from dispatcher.measures.reading import Reading
@@ -15,6 +15,7 @@ from dispatcher.measures.recording.jobs import ACCEPTED
 from dispatcher.measures.records.couriers import STATES
 from dispatcher.measures.records.jobs import JOB_KINDS
 from dispatcher.measures.records.records import Records
+from geo.positions.cells import CELL_NAME, cell_at, cell_centre
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -25,6 +26,10 @@ WAITING_STATES = {"queued", "offered"}
 # A cancellation after a shorter wait counts as a change of plan rather than as poor service.
 MIN_ABANDONED_UNASSIGNED_S = 120
 MIN_ABANDONED_ASSIGNED_S = 600
+# Lost jobs are reported by H3 cells of about 36 km², and never singly, so that they reveal no address.
+LOSS_RESOLUTION = 6
+MIN_AREA_LOSSES = 3
+MAX_LOSS_AREAS = 5
 
 CHECKS = value_names(transparency_pb.PlausibilityCheck)
 CHECK_NAMES = tuple(name for number, name in CHECKS.items() if number)
@@ -44,6 +49,8 @@ class ClientWaits:
     accept: Histogram = field(default_factory=Histogram)
     pickup: Histogram = field(default_factory=Histogram)
     abandoned: int = 0
+    # The time and pickup area of each recently abandoned or expired job, oldest first.
+    losses: list[tuple[int, str]] = field(default_factory=list)
 
     @on("job_cancelled")
     def add_cancelled(self, body: events_pb.JobCancelled, records: Records) -> None:
@@ -51,6 +58,27 @@ class ClientWaits:
         min_wait_s = MIN_ABANDONED_ASSIGNED_S if body.courier_id else MIN_ABANDONED_UNASSIGNED_S
         if job.state != "quoted" and job.compute_wait_s(records.now_us) >= min_wait_s:
             self.abandoned += 1
+            self._add_loss(job.area, records.now_us)
+
+    @on("job_expired")
+    def add_expired(self, body: events_pb.JobExpired, records: Records) -> None:
+        job = records.jobs[body.job_id]
+        if job.state != "quoted":
+            self._add_loss(job.area, records.now_us)
+
+    def _add_loss(self, area: str, now_us: int) -> None:
+        if area.isdigit() and CELL_NAME.fullmatch(f"{int(area):x}"):  # an H3 cell rather than a zone class
+            latitude, longitude = cell_centre(cell_at(*cell_centre(int(area)), LOSS_RESOLUTION))
+            area = f"{latitude:.2f}, {longitude:.2f}"
+
+        self.losses.append((now_us, area))
+        while self.losses[0][0] <= now_us - HOUR_US:
+            del self.losses[0]
+
+    def count_losses(self, now_us: int) -> dict[str, int]:
+        """Count the last hour's lost jobs in the areas that lost the most."""
+        counts = Counter(area for time_us, area in self.losses if time_us > now_us - HOUR_US)
+        return {area: count for area, count in counts.most_common(MAX_LOSS_AREAS) if count >= MIN_AREA_LOSSES}
 
     @on("offer_answered")
     def add_accepted(self, body: events_pb.OfferAnswered, records: Records) -> None:
@@ -104,6 +132,12 @@ declare_market_metrics(
         f"Jobs cancelled after a wait of at least {MIN_ABANDONED_UNASSIGNED_S} s, "
         f"or {MIN_ABANDONED_ASSIGNED_S} s if a courier had accepted",
         lambda reading: to_sample(reading[ClientWaits].abandoned),
+    ),
+    gauge(
+        "gig_area_lost_jobs",
+        f"Jobs abandoned or expired in the last hour, in pickup areas with at least {MIN_AREA_LOSSES}",
+        lambda reading: to_samples(reading[ClientWaits].count_losses(reading.records.now_us)),
+        {"area": f"up to {MAX_LOSS_AREAS} zone classes or cell centres"},
     ),
     histogram(
         "gig_wait_for_accept_seconds",

@@ -10,6 +10,7 @@ from services.metrics.boards.parts import (
     NOBODY_ONLINE,
     PERIOD,
     STATE,
+    TOP,
     WINDOW,
     Board,
     Limit,
@@ -23,6 +24,7 @@ from services.metrics.boards.parts import (
     mean,
     number,
     per_hour,
+    per_second,
     select_series,
     select_top_series,
     share,
@@ -35,6 +37,9 @@ COMPLETED = 'state="completed"'
 # A quote that nobody confirms was never a job.
 WITHOUT_QUOTES = 'state!~"quote_.*"'
 AREA_WAITS = select_series("gig_area_value", 'of="wait"')
+SILENT = current("gig_attention_items", 'kind="stale_position"')
+LIVE_ETA_SUM = per_second("gig_live_eta_error_seconds_sum", by="remaining")
+LIVE_ETA_COUNT = per_second("gig_live_eta_error_seconds_count", by="remaining")
 NO_PICKUP = "No pickups in this period"
 NO_ACCEPTANCE = "No jobs accepted in this period"
 
@@ -58,11 +63,24 @@ HEALTH = Row(
         ),
         number(
             "Couriers online",
-            "All online couriers, whether busy or idle.",
+            "Busy and idle couriers, excluding those with silent phones.",
             Unit.COUNT,
-            total("gig_couriers"),
+            f"clamp_min({total('gig_couriers')} - {SILENT}, 0)",
             present=(STATE, "online"),
             limit=Limit(1, below=True),
+        ),
+        number(
+            "Silent phones",
+            "Couriers who get no offers because their last location is too old.",
+            Unit.COUNT,
+            SILENT,
+            present=(STATE, "silent"),
+        ),
+        number(
+            "Rejected clients",
+            "Recent clients whose latest quote or order was rejected.",
+            Unit.COUNT,
+            current("gig_ordering_clients", 'result="rejected"'),
         ),
         number(
             "Completion rate",
@@ -94,7 +112,7 @@ HEALTH = Row(
         ),
         stack(
             "Courier activity",
-            "Couriers online, by state.",
+            "Couriers by state, including those with silent phones.",
             Unit.COUNT,
             {
                 "on job": total("gig_couriers", 'state="with_job"'),
@@ -280,7 +298,7 @@ WAITS = Row(
             "Live ETA error",
             "Mean error of the ETAs that clients saw, by the time that remained until the arrival.",
             Unit.SECONDS,
-            {"{{remaining}}": mean("gig_live_eta_error_seconds", WINDOW, by="remaining")},
+            {"{{remaining}}": f"{LIVE_ETA_SUM} / {LIVE_ETA_COUNT}"},
             empty="No tracked jobs completed in this period",
         ),
         lines(
@@ -318,4 +336,26 @@ WAITS = Row(
     measures=("time_to_accept", "expected_time_error", "promise_hit_rate", "area_disparity"),
 )
 
-DISPATCH = Board("gig-dispatch", "Offers and wait times", "Courier offers and client wait times.", (OFFERS, WAITS))
+LOSSES = Row(
+    "Where are orders lost?",
+    (
+        lines(
+            "Rejected orders by reason",
+            "Rejected quotes and orders, for the most common error reasons.",
+            Unit.PER_HOUR,
+            {"{{reason}}": f"3600 * topk({TOP}, {per_second('gig_orders_rejected_total', by='reason')})"},
+            empty="No rejected orders in this period",
+        ),
+        lines(
+            "Lost jobs by area",
+            "Jobs abandoned or expired in the past hour, by zone class or within 4 km of a latitude and longitude.",
+            Unit.COUNT,
+            {"{{area}}": f"max by (area) ({select_top_series(select_series('gig_area_lost_jobs'))})"},
+            empty="No area lost three jobs within an hour",
+        ),
+    ),
+)
+
+DISPATCH = Board(
+    "gig-dispatch", "Offers and wait times", "Courier offers and client wait times.", (OFFERS, LOSSES, WAITS)
+)

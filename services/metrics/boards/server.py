@@ -25,6 +25,31 @@ from services.metrics.boards.parts import (
 PRICES = "gig_road_prices_total"
 NO_ROUTER = "No router, or no jobs in this period"
 
+AVAILABILITY = Row(
+    "Is the server available?",
+    (
+        lines(
+            "Server and database availability",
+            "Whether the server responds, and whether the market can write to its database.",
+            Unit.SHARE,
+            {"server": 'avg(up{job="gig-dispatch"})', "database": current("gig_market_accepting")},
+        ),
+        lines(
+            "Failing webhooks",
+            "Webhooks that are paused, or whose last attempt failed.",
+            Unit.COUNT,
+            current("gig_webhooks_failing"),
+        ),
+        lines(
+            "Running versions",
+            "Processes by software version.",
+            Unit.COUNT,
+            {"{{version}}": "sum by (version) (gig_build_info)"},
+            empty=NO_PROCESS,
+        ),
+    ),
+)
+
 CALLS = Row(
     "Are requests succeeding? (all markets)",
     (
@@ -148,7 +173,10 @@ INPUTS = Row(
 )
 
 SERVER = Board(
-    "gig-service", "Server", "Requests, the event log, location updates and routing.", (CALLS, DELAYS, INPUTS)
+    "gig-service",
+    "Server",
+    "Requests, the event log, location updates and routing.",
+    (AVAILABILITY, CALLS, DELAYS, INPUTS),
 )
 
 SERVED = 'group by (market) (gig_market_replicas{state="serving"})'

@@ -1,6 +1,7 @@
 // What needs attention: the state of the market in the bar, and the kinds of items that the job list shows first.
 
 import { setNeeds } from "/assets/desk/board.js";
+import { ask, hasDemoEnded } from "/assets/shared/calls.js";
 import { $, el } from "/assets/shared/elements.js";
 import { capital, words } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
@@ -99,10 +100,42 @@ export function offerSound() {
   $("who").before(el("label", { class: "check" }, box, gettext("Sound for new problems")));
 }
 
+// Longer than the server's longest interval between two overviews.
+const OUTAGE_MS = 12_000;
+const ALERTS_EVERY_MS = 5000;
+let lastHealthyMs = -Infinity;
+
+/**
+ * List the firing alerts while the market is unavailable. Overviews need the database, which also records who reads
+ * their personal data. Alerts contain none, so they remain available while it is stalled.
+ */
+export function watchAlertsInOutages() {
+  const isOutage = () => performance.now() - lastHealthyMs > OUTAGE_MS;
+  setInterval(async () => {
+    if (!isOutage() || hasDemoEnded()) return;
+    const signal = AbortSignal.timeout(ALERTS_EVERY_MS);
+    const request = ask("OversightService/ListAttention", { kind: "ATTENTION_KIND_ALERT" }, signal);
+    const { items = [] } = await request.catch(() => ({ items: [] }));
+    if (!isOutage()) return;
+
+    const rows = items.map(({ subject, sentence }) =>
+      el("p", { lang: "en" }, el("a", { href: `/runbook#${subject}` }, subject), `: ${sentence}`),
+    );
+    const list = el("div", {}, ...rows);
+    if (list.textContent !== $("outage").textContent) $("outage").replaceChildren(list);
+    $("outage").hidden = !rows.length;
+  }, ALERTS_EVERY_MS);
+}
+
 // The ids of the items in the last overview.
 let announced = null;
 
 export function showAttention(overview) {
+  if (overview.accepting) {
+    lastHealthyMs = performance.now();
+    $("outage").hidden = true;
+  }
+
   const ids = (overview.needs ?? []).map(({ id }) => id);
   if (localStorage.deskSound && announced && ids.some((id) => !announced.includes(id))) ring();
   announced = ids;

@@ -2,7 +2,7 @@
 
 import { seriesPinParts } from "/assets/desk/actions.js";
 import { linkTo, onChoice } from "/assets/desk/address.js";
-import { offerSound, showAttention, showLostServer } from "/assets/desk/attention.js";
+import { offerSound, showAttention, showLostServer, watchAlertsInOutages } from "/assets/desk/attention.js";
 import { followBoard, refreshBoard, setMarketTime } from "/assets/desk/board.js";
 import { startCourierList } from "/assets/desk/courier_list.js";
 import { showForecast } from "/assets/desk/forecast/panel.js";
@@ -129,6 +129,7 @@ function startDispatching() {
 }
 
 followBoard(isOperator);
+if (isOperator) watchAlertsInOutages();
 if (isOperator) await loadMarket().catch(() => {}); // the feed below reports a lost connection
 // Times and amounts need the market's time zone and currency, which the first overview has.
 await new Promise((resolve) => {

@@ -110,9 +110,10 @@ function showDecisions(rows, seesPeople) {
 // --- the tab
 
 /** The counts that stand in for the boards' queries about the market's state. */
-const readState = ({ jobs, couriers, longest_wait_s }) => ({
+const readState = ({ jobs, couriers, longest_wait_s, silent }) => ({
   ...couriers,
-  online: total(couriers),
+  online: Math.max(total(couriers) - silent, 0),
+  silent,
   waiting_jobs: countWaiting(jobs),
   longest_wait_s,
 });

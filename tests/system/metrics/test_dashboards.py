@@ -71,6 +71,8 @@ NO_SUCH_EVENTS = {
     "Not audited yet",
     "No tracked jobs completed in this period",
     "No traffic learned",
+    "No rejected orders in this period",
+    "No area lost three jobs within an hour",
     "No audit result yet. An operator can get one by running `gig audit`.",
     "No failed requests in this period",
     "No router, or no jobs in this period",
@@ -231,7 +233,7 @@ def test_the_values_that_stand_in_for_queries_exist(large: Watched) -> None:
     for panel in DECLARED.values():
         for slug, key in panel.present.values():
             if slug == STATE:  # the desk's own counts
-                assert key in (*STATES, "online", "waiting_jobs", "longest_wait_s"), panel.title
+                assert key in (*STATES, "online", "silent", "waiting_jobs", "longest_wait_s"), panel.title
                 continue
 
             value = MEASURES[slug].value(reading)

@@ -123,3 +123,18 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             bo.cut()
     await page.goto("about:blank")
     await page.context.clear_cookies()
+
+
+async def test_the_desk_lists_alerts_while_it_gets_no_overview(page: Page, tmp_path: Path) -> None:
+    port = free_port()
+    async with running_desk("--long-wait-seconds", "1", "--prometheus-url", f"http://127.0.0.1:{port}") as desk:
+        with watching(tmp_path, port, desk.url.removeprefix("http://")):
+            await desk.job("eve", HERE)
+            await desk.open(page)
+
+            await page.route("**/WatchOverview*", lambda route: route.abort())
+            await page.reload()
+            await expect(page.locator("#outage")).to_contain_text("clients wait for a courier")
+
+            await page.unroute("**/WatchOverview*")
+            await expect(page.locator("#outage")).to_be_hidden()

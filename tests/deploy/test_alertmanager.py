@@ -1,0 +1,42 @@
+"""The Alertmanager setting and the example configuration."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from services.metrics.prometheus import ScrapeTarget, build_config
+from services.runtime.settings import SettingsError, resolve
+from services.server import Server
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_the_example_refers_only_to_existing_alerts() -> None:
+    example = (ROOT / "deploy/server/alertmanager.yml").read_text("utf-8")
+    rules = (ROOT / "services/metrics/rules/alerts.yml").read_text("utf-8")
+
+    names = "|".join(re.findall(r'alertname[=!~]+"(.*?)"', example)).split("|")
+    assert set(names) <= set(re.findall(r"- alert: (\w+)", rules))
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1:9093", "[::1]:9093", "alerts.example.com:80"])
+def test_prometheus_is_configured_with_the_address(address: str) -> None:
+    settings = resolve({"alertmanager": address})
+    config = build_config(ScrapeTarget("127.0.0.1:1", alertmanager=settings.alertmanager), "1s")
+    assert config["alerting"]["alertmanagers"] == [{"static_configs": [{"targets": [address]}]}]
+
+
+@pytest.mark.parametrize("address", ["http://localhost:9093", "localhost", ":9093", "a/b:9093", "a:0", "a:70000"])
+def test_an_invalid_address_is_rejected(address: str) -> None:
+    with pytest.raises(SettingsError, match=r"alertmanager .*port"):
+        resolve({"alertmanager": address})
+
+
+@pytest.mark.parametrize("flags", [{}, {"run_prometheus": True, "prometheus_url": "http://127.0.0.1:1"}])
+async def test_a_server_without_the_embedded_prometheus_rejects_the_setting(flags, tmp_path: Path) -> None:
+    settings = resolve({"alertmanager": "127.0.0.1:9093", "data_dir": tmp_path} | flags)
+    with pytest.raises(SettingsError, match="only to the embedded Prometheus"):
+        await Server(settings).run()

@@ -1,0 +1,31 @@
+"""Lost jobs are reported by area without revealing an address."""
+
+from __future__ import annotations
+
+import pytest
+
+from dispatcher.core.commands import Command
+from dispatcher.core.times import HOUR_US
+from dispatcher.measures.catalogue.market import ClientWaits
+from dispatcher.measures.report import compute_reading
+from gig.v1.job_service_pb2 import CancelJobRequest
+from tests.support.kit import HERE, MarketHarness
+
+
+@pytest.mark.parametrize("ending", ["abandoned", "expired"])
+def test_an_area_appears_for_an_hour_once_it_has_lost_three_jobs(ending: str) -> None:
+    harness = MarketHarness()
+    for job_id in "abc":
+        harness.place(job_id)
+
+    harness.wait(130 if ending == "abandoned" else 86_400)
+    if ending == "abandoned":
+        for job_id in "abc":
+            assert compute_reading(harness.log)[ClientWaits].count_losses(harness.now) == {}
+            harness.do(Command(CancelJobRequest(client_id="ann", job_id=job_id)))
+
+    waits = compute_reading(harness.log)[ClientWaits]
+    ((area, count),) = waits.count_losses(harness.now).items()
+    assert count == 3
+    assert tuple(map(float, area.split(","))) == pytest.approx(HERE, abs=0.06)
+    assert waits.count_losses(harness.now + HOUR_US) == {}
