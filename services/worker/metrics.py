@@ -213,6 +213,12 @@ FAMILIES = (
     ),
     _Family(
         GaugeMetricFamily,
+        "gig_couriers_silent",
+        "Online couriers who get no offers because their app is unreachable or their location is too old",
+        _single_value(lambda host: len(host.positions.stale_online(host.clock.now()))),
+    ),
+    _Family(
+        GaugeMetricFamily,
         "gig_courier_streams",
         "Open courier streams",
         _single_value(lambda host: host.sessions.count_streams()),

@@ -69,7 +69,7 @@ class ClientWaits:
     def _add_loss(self, area: str, now_us: int) -> None:
         if area.isdigit() and CELL_NAME.fullmatch(f"{int(area):x}"):  # an H3 cell rather than a zone class
             latitude, longitude = cell_centre(cell_at(*cell_centre(int(area)), LOSS_RESOLUTION))
-            area = f"{latitude:.2f}, {longitude:.2f}"
+            area = f"({latitude:.2f}, {longitude:.2f})"
 
         self.losses.append((now_us, area))
         while self.losses[0][0] <= now_us - HOUR_US:

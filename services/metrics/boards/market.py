@@ -37,7 +37,7 @@ COMPLETED = 'state="completed"'
 # A quote that nobody confirms was never a job.
 WITHOUT_QUOTES = 'state!~"quote_.*"'
 AREA_WAITS = select_series("gig_area_value", 'of="wait"')
-SILENT = current("gig_attention_items", 'kind="stale_position"')
+SILENT = current("gig_couriers_silent")
 LIVE_ETA_SUM = per_second("gig_live_eta_error_seconds_sum", by="remaining")
 LIVE_ETA_COUNT = per_second("gig_live_eta_error_seconds_count", by="remaining")
 NO_PICKUP = "No pickups in this period"
@@ -71,7 +71,7 @@ HEALTH = Row(
         ),
         number(
             "Silent phones",
-            "Couriers who get no offers because their last location is too old.",
+            "Couriers who get no offers because their phone has stopped reporting.",
             Unit.COUNT,
             SILENT,
             present=(STATE, "silent"),

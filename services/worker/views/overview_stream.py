@@ -155,7 +155,7 @@ def build_summary(sources: OverviewSources, items: Sequence[oversight_pb.Attenti
         "attention": Counter(value_name(oversight_pb.AttentionKind, item.kind) for item in items),
         "longest_wait_s": (now_us - waits[0][0]) / SECOND if waits else 0,
         "long_wait_s": sources.limits.long_wait_us / SECOND,
-        "silent": len(sources.runtime.positions.find_old_positions(now_us)),
+        "silent": len(sources.runtime.positions.stale_online(now_us)),
         "reviews": len(reviews),
         "reviews_checksum": zlib.crc32(repr(queue).encode()),
     }

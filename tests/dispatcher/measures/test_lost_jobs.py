@@ -27,5 +27,5 @@ def test_an_area_appears_for_an_hour_once_it_has_lost_three_jobs(ending: str) ->
     waits = compute_reading(harness.log)[ClientWaits]
     ((area, count),) = waits.count_losses(harness.now).items()
     assert count == 3
-    assert tuple(map(float, area.split(","))) == pytest.approx(HERE, abs=0.06)
+    assert tuple(map(float, area.strip("()").split(","))) == pytest.approx(HERE, abs=0.06)
     assert waits.count_losses(harness.now + HOUR_US) == {}
