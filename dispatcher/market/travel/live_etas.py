@@ -12,7 +12,7 @@ from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import position_limit_us
 from dispatcher.market.job_model.schedule import compute_legs_us
-from dispatcher.market.job_model.stops import FIRST, StopKey, to_stop_key
+from dispatcher.market.job_model.stops import FIRST, StopKey, ready_us, to_stop_key
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
 from dispatcher.market.travel.disclosure import DisclosedPosition, disclose_position
@@ -32,9 +32,11 @@ from gig.v1 import job_pb2 as job_pb
 AT_STOP_M = 150.0
 # An older position is stale, even if the policy still accepts it for matching.
 MAX_POSITION_AGE_US = 120 * SECOND
-# A smaller change in distance can be GPS error, and a smaller delay can be rounding.
+# A smaller change in distance can be GPS error, and a smaller delay can be a red light.
 MIN_APPROACH_M = 100.0
-MIN_DELAY_US = 60 * SECOND
+MIN_DELAY_US = 100 * SECOND
+# After an older fix, a courier may have set off with a navigation app in the foreground.
+RECENT_FIX_US = 45 * SECOND
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -147,7 +149,7 @@ def estimate_pickup_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -
 
 
 def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: int) -> bool:
-    """Return whether GPS shows that a courier has lost time without approaching their next stop since accepting a job.
+    """Return whether GPS shows that a courier has lost time without approaching their next stop.
 
     This uses exact positions, so it must not affect what the client pays. ``delay_us`` is the estimated pickup delay.
     """
@@ -155,19 +157,20 @@ def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: i
     if phones is None or delay_us < MIN_DELAY_US or (fix := phones.seen(job.courier_id)) is None:
         return False
 
-    # A courier who was not late at their last fix may have set off since, with a navigation app in the foreground.
+    # A courier who was not late at their last fix gets the benefit of the doubt.
     tolerance_us = state.get_job_policy(job).jobs.late_tolerance.ToMicroseconds()
-    if is_stale(state, fix.time_us, now_us) and estimate_pickup_delay_us(state, job, fix.time_us) <= tolerance_us:
+    is_in_doubt = now_us - fix.time_us > RECENT_FIX_US or ready_us(job) > now_us or job.HasField("change")
+    if is_in_doubt and estimate_pickup_delay_us(state, job, fix.time_us) <= tolerance_us:
         return False
 
     clock = state.clocks[job.courier_id]
     assigned_us = timestamp_us(job.assign_time)
-    if clock.position_us > assigned_us:  # they have since been working on another job
+    if clock.position_us > max(assigned_us, fix.time_us - tolerance_us):  # they have only just left another stop
         return False
 
-    # The logged position may have been out of date, so also consider the first fix after the acceptance.
+    # The logged position may have been out of date, so also consider the first fix of this leg.
     goal = state.visit(state.couriers[job.courier_id].plan[0]).point
-    first_m = _measure_distances_m(phones.trail(job.courier_id).since(assigned_us), goal)[:1]
+    first_m = _measure_distances_m(phones.trail(job.courier_id).since(max(assigned_us, clock.position_us)), goal)[:1]
     start_m = float(first_m.max(initial=scalar_great_circle_m(*clock.position, *goal)))
     latest_fixes = fix, state.position_for_pay(job.courier_id, fix) or fix
     remaining_m = min(scalar_great_circle_m(latest.latitude, latest.longitude, *goal) for latest in latest_fixes)

@@ -166,3 +166,31 @@ def test_a_courier_who_waits_because_a_booking_is_not_due_yet_keeps_the_fee() ->
     assert not is_on_desk(bench)
     cancel(bench)
     assert bench.balances() == (FEE, FEE)
+
+
+@given(parked_s=st.integers(60, 240), navigating_s=st.integers(61, 300))
+def test_a_driver_who_may_have_set_off_with_a_navigation_app_keeps_the_fee(parked_s: int, navigating_s: int) -> None:
+    bench = market()
+    bench.accept(pickup=north(2500), dropoff=north(9000))
+    bench.stay(parked_s)
+    bench.now += navigating_s * SECOND
+
+    cancel(bench)
+
+    assert bench.balances() == (FEE, FEE)
+
+
+def test_a_driver_who_leaves_the_other_way_after_an_earlier_ride_gets_nothing() -> None:
+    bench = market()
+    bench.accept("first", dropoff=north(2000))
+    bench.progress("PICKED_UP", "first")
+    bench.place(pickup=north(3000), dropoff=north(9000))
+    bench.do(intervention("assign_job", "job", assignment=to("bo", AGREED), **BY))
+    bench.drive(north(2000), 360)
+    bench.progress("COMPLETED", "first")
+    balances = bench.balances()
+
+    bench.drive(north(-1000), 600)
+    cancel(bench)
+
+    assert (bench.balances(), bench.held()) == (balances, 0)
