@@ -24,9 +24,11 @@ groups:
   - name: gig_people
     rules:
       - alert: JobsNotServed
+        # A healthy small market can lose a fifth of its jobs in a brief rush.
         # Once firing, it needs a clear recovery, so that it does not resolve just because clients stop ordering.
         expr: >-
-          gig:jobs_unserved:ratio30m > 0.2 and gig:jobs_unserved:30m >= 4
+          gig:jobs_unserved:ratio30m > 0.3 and gig:jobs_unserved:30m >= 4
+          or gig:jobs_unserved:ratio30m > 0.2 and gig:jobs_unserved:30m >= 10
           or last_over_time(gig:jobs_unserved:ratio30m[2h]) > 0.1
           and on (market) ALERTS{alertname="JobsNotServed", alertstate="firing"}
         for: 2m
@@ -38,10 +40,9 @@ groups:
       - alert: OrdersRejected
         # Each client counts once, however many requests it sends.
         expr: >-
-          sum by (market) (avg_over_time(gig_ordering_clients{result="rejected"}[3m]))
-          / sum by (market) (avg_over_time(gig_ordering_clients[3m])) > 0.3
+          sum by (market) (avg_over_time(gig_ordering_clients{result="rejected"}[2m]))
+          / sum by (market) (avg_over_time(gig_ordering_clients[2m])) > 0.3
           and on (market) gig_ordering_clients{result="rejected"} >= 3
-        for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.market }}: orders from {{ $value | humanizePercentage }} of recent clients were rejected"
@@ -55,7 +56,7 @@ groups:
           / (quantile_over_time(0.5, gig:pay_share:usual[7d] offset 30m) > 0)
           > (0.1 * group by (market) (changes(gig_policy_version[7d]) > 0)
           or 0.25 * group by (market) (gig_policy_version))
-        for: 10m
+        for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.market }}: the couriers' share of fares is {{ $value | humanizePercentage }} below its usual level"
@@ -189,8 +190,8 @@ groups:
           description: "Responses are slow, and offers expire before couriers see them. The process is overloaded. Use a faster CPU or split the market."
           runbook_url: "{{ $externalLabels.page }}/runbook#EventLoopLags"
       - alert: SolverFallsBack
-        # At least three rounds, because the server replaces a crashed solver by itself.
-        expr: increase(gig_solver_fallbacks_total[10m]) > 2.5
+        # At least two rounds, because the server replaces a crashed solver by itself.
+        expr: increase(gig_solver_fallbacks_total[10m]) > 1.5
         for: 30s
         labels: {severity: warning}
         annotations:

@@ -113,6 +113,11 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
         jobs(completed="0+850x300", expired="0+150x300", overdue=50),
     ),
     "JobsNotServed: deliveries wait for hours, unlike in an empty market": (200, jobs(overdue=4), jobs()),
+    "JobsNotServed: not for a brief rush in a small market": (
+        35,
+        jobs(completed="0x30 15x30", abandoned="0x30 7x30"),
+        jobs(completed="0x30 15x30", abandoned="0x30 5x30"),
+    ),
     "JobsNotServed: quiet night": (35, jobs(expired="0x30 4x30"), jobs(expired="0x30 3x30")),
     "JobsNotServed: lasts until jobs are served again": (
         90,
@@ -144,7 +149,7 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
     "MeasuresMissing: unless the server is down": (5, ['up{job="gig-dispatch"} 1x9'], ['up{job="gig-dispatch"} 0x9']),
     "SolverFallsBack: not for one crash": (
         16,
-        counters(solver_fallbacks="0x9 3x9"),
+        counters(solver_fallbacks="0x9 2x9"),
         counters(solver_fallbacks="0x9 1x9"),
     ),
     "MarketWithoutStandby: standby is behind": (10, standby(10_001), standby(10_000)),
