@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from string import ascii_uppercase
 from typing import TypeVar
@@ -79,7 +80,8 @@ def build_panels(row: Row) -> Iterator[AnyPanel]:
     others = [panel for panel in row.panels if panel.kind is not PanelKind.NUMBER]
 
     if row.audit_tiles:
-        yield from (_build_audit_tile(tile).span(GRID_WIDTH // 6) for tile in row.audit_tiles)
+        tiles_per_line = Counter(tile.unit for tile in row.audit_tiles)
+        yield from (_build_audit_tile(tile).span(GRID_WIDTH // tiles_per_line[tile.unit]) for tile in row.audit_tiles)
         numbers.append(AUDIT_AGE)
 
     for line, height in ((numbers, NUMBER_HEIGHT), (others, CHART_HEIGHT)):

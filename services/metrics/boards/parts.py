@@ -68,6 +68,12 @@ LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
         "withdrawn": "withdrawn",
         "taken": "taken by another courier",
     },
+    "remaining": {
+        "0-2 min": "last 2 min",
+        "2-5 min": "2 to 5 min left",
+        "5-15 min": "5 to 15 min left",
+        "over 15 min": "over 15 min left",
+    },
     "source": {
         "router": "the router",
         "table": "a travel time table",
