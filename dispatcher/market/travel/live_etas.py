@@ -174,7 +174,7 @@ def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: i
     start_m = float(first_m.max(initial=scalar_great_circle_m(*clock.position, *goal)))
     latest_fixes = fix, state.position_for_pay(job.courier_id, fix) or fix
     remaining_m = min(scalar_great_circle_m(latest.latitude, latest.longitude, *goal) for latest in latest_fixes)
-    return remaining_m > max(start_m - MIN_APPROACH_M, AT_STOP_M)
+    return remaining_m > max(start_m - MIN_APPROACH_M, 2 * AT_STOP_M)
 
 
 # --- Intermediate stops
