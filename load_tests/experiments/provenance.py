@@ -118,8 +118,9 @@ class _Pickler(cloudpickle.Pickler):
 
     def reducer_override(self, value: Any) -> object:
         if isinstance(value, CodeType) and value.co_filename:
-            # cloudpickle drops the file name. Errors and debuggers need it.
-            return _restore_filename, (value.replace(co_filename=""), value.co_filename)
+            # cloudpickle drops the file name. Errors and debuggers need it. Python 3.13 interns it, so as a string it
+            # would be pickled differently after the module is imported again.
+            return _restore_filename, (value.replace(co_filename=""), os.fsencode(value.co_filename))
         if isinstance(value, cached_property):  # in Python 3.11, it holds a lock
             return cached_property, (value.func,), {"attrname": value.attrname}
         # A function under functools.cache, such as ``code_digest``, would otherwise be pickled only by name.
@@ -138,8 +139,8 @@ class _Pickler(cloudpickle.Pickler):
         return reduced
 
 
-def _restore_filename(code: CodeType, file: str) -> CodeType:
-    return code.replace(co_filename=file)
+def _restore_filename(code: CodeType, file: bytes) -> CodeType:
+    return code.replace(co_filename=os.fsdecode(file))
 
 
 def _restore_cache(function: Callable[..., object], parameters: Mapping[str, Any]) -> object:
