@@ -72,7 +72,10 @@ def test_a_live_log_is_repriced_from_its_last_policy_and_not_labelled_simulated(
 
     result = json.loads(run("counterfactual --set fares.0.base=400 --json", tmp_path / "live.log", tmp_path))
 
-    assert pl.read_parquet(tmp_path / "earnings.parquet")["difference_minor"].sum() == 30 * result["completed_jobs"] > 0
+    earnings = pl.read_parquet(tmp_path / "earnings.parquet")
+    paid = pl.read_parquet(recorded / "jobs.parquet")["pay_minor"].sum()
+    assert earnings["before_minor"].sum() - paid == 30 * result["completed_jobs"] > 0
+    assert earnings["after_minor"].equals(earnings["before_minor"])
     assert "Simulated:" not in (tmp_path / "report.html").read_text("utf-8")
 
 
