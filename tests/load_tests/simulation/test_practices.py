@@ -126,7 +126,7 @@ def test_a_replay_pays_what_the_plugin_offers_and_enforces_a_time_out(tmp_path: 
     assert paid["pay_minor"].to_list() == paid["pay_minor_units"].to_list() != []
     assert check_ledger(read_log(log))[1] == []
     assert results.audits["unfair", 1].offers == len(offers)
-    assert "Audit of unfair" in results.report.read_text("utf-8")
+    assert "Are couriers treated differently? (unfair)" in results.report.read_text("utf-8")
 
 
 def test_a_server_has_no_profiles_and_rejects_a_pay_plugin() -> None:
