@@ -55,8 +55,9 @@ async def port_with(limits: HttpLimits) -> AsyncIterator[Callable[[str], Awaitab
 
     server = web.Server(respond, handler_cancellation=True)
     with ExitStack() as opened:
-        async with await Connections(limits, lambda _limit: None).listen(server, "127.0.0.1", 0) as listener:
-            yield get
+        listener = await Connections(limits, lambda _limit: None).listen(server, "127.0.0.1", 0)
+        opened.callback(listener.close)
+        yield get
 
 
 async def test_at_the_limit_a_new_connection_replaces_an_idle_one_but_none_with_a_request() -> None:
