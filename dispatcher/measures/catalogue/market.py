@@ -56,7 +56,12 @@ class ClientWaits:
     def add_cancelled(self, body: events_pb.JobCancelled, records: Records) -> None:
         job = records.jobs[body.job_id]
         min_wait_s = MIN_ABANDONED_ASSIGNED_S if body.courier_id else MIN_ABANDONED_UNASSIGNED_S
-        if job.state != "quoted" and job.compute_wait_s(records.now_us) >= min_wait_s:
+        # A parcel may wait for hours, and a courier who is at the pickup has come.
+        if (
+            job.state not in ("quoted", "at_pickup")
+            and not job.is_parcel
+            and job.compute_wait_s(records.now_us) >= min_wait_s
+        ):
             self.abandoned += 1
             self._add_loss(job.area, records.now_us)
 

@@ -23,6 +23,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
+from gig.v1.types_pb2 import GOODS_PARCEL
 
 STATE_NAMES = value_names(job_pb.JobState)
 
@@ -61,6 +62,7 @@ def _copy_trip(live_job: LiveJob, job: job_pb.Job, records: Records) -> None:
         timestamp_us(job.place_time), timestamp_us(job.stops[0].after), job.due_pickup_time.seconds * SECOND
     )
     live_job.has_ready_estimate = job.HasField("estimated_ready_time")
+    live_job.is_parcel = job.goods == GOODS_PARCEL
     live_job.promise_us = timestamp_us(job.arrival.promise_time)
     live_job.promise_probability = job.arrival.probability
 

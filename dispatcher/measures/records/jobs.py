@@ -69,6 +69,7 @@ class LiveJob:
     free_waiting_us: int = 0
     waiting_per_minute: int = 0
     has_ready_estimate: bool = False
+    is_parcel: bool = False
     expected_pickup_us: int = 0
     expected_dropoff_us: int = 0
     promise_us: int = 0

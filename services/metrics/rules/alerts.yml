@@ -1,6 +1,7 @@
 # "critical" means that clients or couriers are being harmed, or that data is at risk. "warning" means that harm may
 # follow, or that single jobs need the dispatcher. Each alert has a section in docs/guides/runbook.md, which the server
 # serves at /runbook. The link's base URL comes from the external label "page".
+# Lasting problems use last_over_time, so that a restart does not resolve them.
 groups:
   - name: gig_promises
     rules:
@@ -24,12 +25,15 @@ groups:
   - name: gig_people
     rules:
       - alert: JobsNotServed
-        # A healthy small market can lose a fifth of its jobs in a brief rush.
+        # A healthy small market can lose a fifth of its jobs in a brief rush. A tiny one needs two bad hours.
         # Once firing, it needs a clear recovery, so that it does not resolve just because clients stop ordering.
         expr: >-
           gig:jobs_unserved:ratio30m > 0.3 and gig:jobs_unserved:30m >= 4
           or gig:jobs_unserved:ratio30m > 0.2 and gig:jobs_unserved:30m >= 10
+          or gig:jobs_unserved:ratio30m > 0.5 and avg_over_time(gig:jobs_unserved:ratio30m[3h]) > 0.5
+          and min_over_time(gig:jobs_unserved:30m[2h]) >= 1 and gig:jobs_unserved:30m offset 2h >= 2
           or last_over_time(gig:jobs_unserved:ratio30m[2h]) > 0.1
+          and max_over_time(gig:jobs_unserved:ratio30m[3h]) > 0.2
           and on (market) ALERTS{alertname="JobsNotServed", alertstate="firing"}
         for: 2m
         labels: {severity: critical}
@@ -38,11 +42,14 @@ groups:
           description: "Clients are giving up or waiting too long. Open a waiting job at the desk to see why it has no courier, and check recent policy changes."
           runbook_url: "{{ $externalLabels.page }}/runbook#JobsNotServed"
       - alert: OrdersRejected
-        # Each client counts once, however many requests it sends.
+        # Each client counts once, however many requests it sends. Two suffice if nobody succeeds for long.
         expr: >-
           sum by (market) (avg_over_time(gig_ordering_clients{result="rejected"}[2m]))
           / sum by (market) (avg_over_time(gig_ordering_clients[2m])) > 0.3
-          and on (market) gig_ordering_clients{result="rejected"} >= 3
+          and on (market) (last_over_time(gig_ordering_clients{result="rejected"}[2m]) >= 3
+          or min_over_time(gig_ordering_clients{result="rejected"}[15m]) >= 2
+          and on (market) max_over_time(gig_ordering_clients{result="accepted"}[15m]) == 0
+          and on (market) sum by (market) (increase(gig_orders_rejected_total[1h])) >= 10)
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.market }}: orders from {{ $value | humanizePercentage }} of recent clients were rejected"
@@ -63,7 +70,7 @@ groups:
           description: "Couriers get less of each fare than they did over the last week. Check recent changes to pay rates and prices."
           runbook_url: "{{ $externalLabels.page }}/runbook#PayShareFell"
       - alert: AuditFinding
-        expr: gig_audit_verdict == 1
+        expr: last_over_time(gig_audit_verdict[15m]) == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.market }}: the audit test {{ $labels.test }} found unequal treatment"
@@ -79,7 +86,7 @@ groups:
           runbook_url: "{{ $externalLabels.page }}/runbook#JobsWaitLong"
       - alert: EarningsBelowFloor
         # The week starts at midnight, so its first hours reflect only a quiet night.
-        expr: gig_courier_below_floor_ratio{basis="net"} > 0.5
+        expr: last_over_time(gig_courier_below_floor_ratio{basis="net"}[15m]) > 0.5
         for: 12h
         labels: {severity: critical}
         annotations:
@@ -112,7 +119,7 @@ groups:
   - name: gig_reviews
     rules:
       - alert: ReviewsOverdue
-        expr: gig_reviews_overdue > 0
+        expr: last_over_time(gig_reviews_overdue[15m]) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -256,7 +263,7 @@ groups:
           description: "Bookings are rejected or served at the wrong time, and timesheets show wrong times. Check the system clock."
           runbook_url: "{{ $externalLabels.page }}/runbook#ClockSkewed"
       - alert: WebhooksBehind
-        expr: gig_webhooks_failing > 0 or gig_webhook_lag_seconds > 60
+        expr: last_over_time(gig_webhooks_failing[15m]) > 0 or gig_webhook_lag_seconds > 60
         for: 15m
         labels: {severity: warning}
         annotations:

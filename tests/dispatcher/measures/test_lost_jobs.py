@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures.catalogue.market import ClientWaits
@@ -29,3 +30,12 @@ def test_an_area_appears_for_an_hour_once_it_has_lost_three_jobs(ending: str) ->
     assert count == 3
     assert tuple(map(float, area.strip("()").split(","))) == pytest.approx(HERE, abs=0.06)
     assert waits.count_losses(harness.now + HOUR_US) == {}
+
+
+@pytest.mark.parametrize(("goods", "abandoned"), [("GOODS_PARCEL", 0), ("GOODS_MEAL", 1)])
+def test_withdrawing_a_parcel_that_is_not_due_for_hours_is_no_loss(goods: str, abandoned: int) -> None:
+    harness = MarketHarness(policy.load("parcels"))
+    harness.place(kind="JOB_KIND_DELIVERY", goods=goods)
+    harness.wait(180)
+    harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
+    assert compute_reading(harness.log)[ClientWaits].abandoned == abandoned

@@ -125,6 +125,26 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
         jobs(expired=total((20, 1), (70, 0)), completed=total((50, 0), (40, 1))),
     ),
     "OrdersRejected: several clients, not one": (60, clients(rejected=3, accepted=0), clients(rejected=1, accepted=0)),
+    "JobsNotServed: tiny market": (
+        170,
+        jobs(abandoned=total((300, 0.1))),
+        jobs(abandoned=total((300, 0.05)), completed=total((300, 0.1))),
+    ),
+    "JobsNotServed: ends at the usual rate of losses": (
+        260,
+        jobs(completed="0+85x300", expired=total((200, 15), (10, 200), (90, 15))),
+        jobs(completed="0+85x300", expired=total((10, 200), (290, 15))),
+    ),
+    "AuditFinding: lasts through a restart": (
+        7,
+        [f'gig_audit_verdict{{{M}, test="a"}} 1x5 stale'],
+        [f'gig_audit_verdict{{{M}, test="a"}} 1x5 2'],
+    ),
+    "OrdersRejected: two shops that keep trying": (
+        20,
+        [*clients(rejected=2, accepted=0), *counters(orders_rejected="0+1x300")],
+        [*clients(rejected=1, accepted=0), *counters(orders_rejected="0+1x300")],
+    ),
     "OrdersRejected: large market": (5, clients(rejected=7, accepted=13), clients(rejected=5, accepted=15)),
     "OrdersRejected: empty market": (5, clients(rejected=20, accepted=0), clients(rejected=0, accepted=0)),
     "PayShareFell: within 40 min": (130, pay((40, 1, 56)), pay((40, 1, 76))),
