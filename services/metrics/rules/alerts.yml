@@ -291,7 +291,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.market }}: 10% of online couriers have not sent a location update for {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.market }}: at least 10% of online couriers have not sent a location update for {{ $value | humanizeDuration }}"
           description: "Offers are based on locations that may be out of date. Check gig_courier_streams and the network. The policy's silence_limit takes silent couriers offline."
           runbook_url: "{{ $externalLabels.page }}/runbook#PositionsStale"
       - alert: CallsFail
