@@ -39,6 +39,8 @@ UNBOUNDED = {
 }
 # The logs have no promised times and no process metrics. Each of these divides a part of one counter by the whole.
 NO_DATA = {"On-time rate", "Highest error rates: {{method}}", "Prices by source: {{source}}", "Prices by source: total"}
+# These come from process gauges that are either 0 or 1.
+NO_DATA |= {"Server and database availability: server", "Server and database availability: database"}
 
 
 def evaluate_shares(log: Sequence[Event], folders: pytest.TempPathFactory) -> dict[str, list[float]]:
