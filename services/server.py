@@ -10,7 +10,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack
 
 import asyncpg
-from prometheus_client import CollectorRegistry
 
 from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
@@ -28,7 +27,7 @@ from services.local.postgres import EmbeddedPostgres
 from services.metrics.prometheus import EmbeddedPrometheus, reserve_port
 from services.runtime.disks import register_disks
 from services.runtime.market_settings import resolve_market_settings
-from services.runtime.metrics import make_process_registry
+from services.runtime.metrics import Registry, make_process_registry
 from services.runtime.process import stop_event, switch_threads_often, write_ready_file
 from services.runtime.settings import Settings, SettingsError, is_local
 from services.runtime.tasks import end_tasks, run_unless_stopped
@@ -176,7 +175,7 @@ class Server:
         markets: Markets,
         market_settings: Mapping[str, Settings],
         edge_config: EdgeConfig,
-        registry: CollectorRegistry,
+        registry: Registry,
         pool: asyncpg.Pool,
         stop: asyncio.Event,
     ) -> None:
@@ -230,7 +229,7 @@ class Server:
         else:
             log.info("stopped; the logs of %d markets hold %d events", len(log_lengths), sum(log_lengths.values()))
 
-    def _start_prometheus(self, edge: Edge, registry: CollectorRegistry) -> dict[str, int]:
+    def _start_prometheus(self, edge: Edge, registry: Registry) -> dict[str, int]:
         """Run the embedded Prometheus in the background, if there is one, and return its port by name."""
         if self._prometheus is None:
             return {}

@@ -193,7 +193,7 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
             _PERSON,
             "courier_id",
             "courier_id",
-            Use.MEASURES | Use.DECISIONS | Use.ACTIVITY | Use.STREAM,
+            Use.MEASURES | Use.DECISIONS | Use.ACTIVITY | Use.PLAN | Use.STREAM,
             about_person=True,
         ),
         "shift_revised": EventKind(

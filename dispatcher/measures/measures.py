@@ -6,6 +6,7 @@ Each event is applied to the shared records first, and then to each measure's ac
 from __future__ import annotations
 
 import zlib
+from collections.abc import Iterable
 from dataclasses import fields, is_dataclass
 from functools import cache
 from types import MethodType
@@ -133,12 +134,14 @@ class Measures:
         while records.ended:
             records.jobs.pop(records.ended.pop(), None)
 
-    def advance_to(self, now_us: int) -> None:
-        """Count running time up to ``now_us``, which lies between the last event and the next one."""
+    def advance_to(self, now_us: int, courier_ids: Iterable[str] | None = None) -> None:
+        """Count the running time of some or all couriers up to ``now_us``, between the last event and the next one."""
         if now_us >= self.records.next_due_us:
             self._catch_up(now_us)
 
-        calendar.count_all_time(self.records, now_us)
+        couriers = self.records.couriers
+        known_ids = couriers if courier_ids is None else filter(couriers.__contains__, courier_ids)
+        calendar.count_couriers_time(self.records, known_ids, now_us)
         self.records.now_us = now_us
 
     def _catch_up(self, now_us: int) -> None:

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from itertools import chain
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, TypeVar
 
 import numpy as np
 
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures.measures import Accumulator, Measures
-from dispatcher.measures.records.couriers import WAITING, Score, Totals
+from dispatcher.measures.records.couriers import WAITING, CourierRecord, TimeSpent, Totals
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.window import Window
 from geo.units import Bools, Floats
@@ -19,6 +18,69 @@ from geo.units import Bools, Floats
 MIN_GROUP = 10
 
 Value = TypeVar("Value")
+Column = Callable[[CourierRecord, Records], float]
+_COLUMNS: list[Column] = []
+
+
+def courier_column(read: Column) -> Column:
+    """Register a per-courier value that statistics can get as an array, with ``population[read]``."""
+    _COLUMNS.append(read)
+    return read
+
+
+class CourierSlice:
+    """The columns and total time of some couriers. A server reads a large fleet in slices, between requests.
+
+    Attributes:
+        values: Shape (columns, couriers).
+        time: The sum of the couriers' time.
+    """
+
+    def __init__(self, records: Records, couriers: Collection[CourierRecord]) -> None:
+        self.values = np.array([[read(courier, records) for courier in couriers] for read in _COLUMNS], np.float64)
+        self.time = TimeSpent.add_up([TimeSpent(), *(courier.time for courier in couriers)])
+
+
+_NO_WORK = Totals()
+
+
+def _get_week_start(courier: CourierRecord, records: Records) -> Totals:
+    return courier.at_week_start if records.is_weekly else _NO_WORK
+
+
+@courier_column
+def _online_us(courier: CourierRecord, _records: Records) -> float:
+    return courier.time.online_us
+
+
+@courier_column
+def _week_online_us(courier: CourierRecord, records: Records) -> float:
+    return courier.time.online_us + courier.corrected_us - _get_week_start(courier, records).online_us
+
+
+@courier_column
+def _week_engaged_us(courier: CourierRecord, records: Records) -> float:
+    return courier.time.online_us - courier.time.phases_us[WAITING] - _get_week_start(courier, records).engaged_us
+
+
+@courier_column
+def _week_earned(courier: CourierRecord, records: Records) -> float:
+    return courier.earned - _get_week_start(courier, records).earned
+
+
+@courier_column
+def _week_metres(courier: CourierRecord, records: Records) -> float:
+    return courier.metres - _get_week_start(courier, records).metres
+
+
+@courier_column
+def _cost_per_km(courier: CourierRecord, records: Records) -> float:
+    return records.policy.costs_per_km.get(courier.vehicle, 0.0)
+
+
+@courier_column
+def _ratings(courier: CourierRecord, _records: Records) -> float:
+    return courier.score.ratings
 
 
 class Population:
@@ -29,33 +91,24 @@ class Population:
         online_h: This week's hours online.
         engaged_h: This week's hours from acceptance to completion.
         earned: This week's earnings in minor units, without tips.
-        km: This week's kilometres.
-        costs: The cost of these kilometres by the policy, in minor units.
+        costs: The cost of this week's kilometres by the policy, in minor units.
+        is_rated: Whether the courier was online this week and has a score.
     """
 
-    def __init__(self, records: Records) -> None:
-        records.distances.update()
+    def __init__(self, records: Records, slices: Sequence[CourierSlice]) -> None:
         self.records = records
-        self.couriers = list(records.couriers.values())
+        self._columns = dict(zip(_COLUMNS, np.hstack([part.values for part in slices]), strict=True))
 
-        phases = chain.from_iterable(courier.time.phases_us for courier in self.couriers)
-        phases_us = np.fromiter(phases, np.int64).reshape(-1, 4)  # shape (couriers, phases)
-        self.online_us = phases_us.sum(axis=1)
-        engaged_us = self.online_us - phases_us[:, WAITING]
+        self.online_us = self[_online_us]
+        self.online_h = self[_week_online_us] / HOUR_US
+        self.engaged_h = self[_week_engaged_us] / HOUR_US
+        self.earned = self[_week_earned]
+        self.costs = self[_week_metres] / 1000 * self[_cost_per_km]
+        self.is_rated = (self.online_h != 0) & (self[_ratings] > 0)
 
-        # The same as CourierRecord.this_week, for all couriers at once.
-        couriers = self.couriers
-        starts = [courier.at_week_start for courier in couriers] if records.is_weekly else [Totals()] * len(couriers)
-        corrected_us = self.online_us + [courier.corrected_us for courier in couriers]
-        self.online_h = (corrected_us - [start.online_us for start in starts]) / HOUR_US
-        self.engaged_h = (engaged_us - [start.engaged_us for start in starts]) / HOUR_US
-        self.earned = np.array([courier.earned for courier in couriers], np.float64) - [
-            start.earned for start in starts
-        ]
-        self.km = (np.array([courier.metres for courier in couriers]) - [start.metres for start in starts]) / 1000
-
-        costs_per_km = records.policy.costs_per_km
-        self.costs = self.km * np.array([costs_per_km.get(courier.vehicle, 0.0) for courier in self.couriers])
+    def __getitem__(self, column: Column) -> Floats:
+        values: Floats = self._columns[column]
+        return values
 
     def was_online_an_hour(self) -> Bools:
         """Return which couriers were online for an hour or more this week: shorter times say little about earnings."""
@@ -76,16 +129,11 @@ class Population:
             return None
         return float(amounts.sum() / hours.sum())
 
-    def get_scores(self) -> list[Score]:
-        """Return the scores of couriers who were online this week and have one."""
-        pairs = zip(self.couriers, self.online_h.tolist(), strict=True)
-        return [courier.score for courier, online_h in pairs if online_h and courier.score.ratings > 0]
-
 
 class Reading:
     """The input of measures and metrics at one moment. ``reading[Nudges]`` is the state of an accumulator.
 
-    Create it after ``Measures.advance_to``.
+    Create it after ``Measures.advance_to``. If ``slices`` are given, they must cover each courier once.
 
     Attributes:
         measures: The records and accumulators. They change with later events.
@@ -97,14 +145,17 @@ class Reading:
         statistics: The result of each population statistic that has been read.
     """
 
-    def __init__(self, measures: Measures) -> None:
+    def __init__(self, measures: Measures, slices: Sequence[CourierSlice] = ()) -> None:
         self.measures = measures
         self.records: Records = measures.records
         self.window = Window(*self.records.window.clip(self.records.opened_us, self.records.now_us))
-        self.time = self.records.work.total(self.records.couriers.values())
+
+        self.records.distances.update()
+        slices = slices or [CourierSlice(self.records, self.records.couriers.values())]
+        self.time = TimeSpent.add_up([self.records.work.forgotten, *(part.time for part in slices)])
         self.paced_time = measures.paced_time.advance_to(self.time)
 
-        self.population = Population(self.records)
+        self.population = Population(self.records, slices)
         self.statistics: dict[Callable[[Population], Any], Any] = {}
 
     def __getitem__(self, accumulator: type[Accumulator]) -> Accumulator:
@@ -114,8 +165,7 @@ class Reading:
 def population_statistic(compute: Callable[[Population], Value]) -> Callable[[Reading], Value]:
     """Compute a function of the population once for each reading, when it is first read.
 
-    The decorated function takes a Reading instead of a Population, and returns the stored result. A scrape reads one
-    metric after the other, so the server can serve calls between two statistics.
+    The decorated function takes a Reading instead of a Population, and returns the stored result.
     """
 
     def read(reading: Reading) -> Value:

@@ -10,7 +10,7 @@ import h3
 import h3.api.basic_int as h3_int
 import numpy as np
 
-from geo.units import Floats, Ints, Point
+from geo.units import Bools, Floats, Ints, Point
 
 # Each cell covers about 5 square kilometres, which reveals a neighbourhood but not an address.
 AREA_RESOLUTION = 7
@@ -43,6 +43,24 @@ def cells_at(latitudes: Floats, longitudes: Floats, resolution: int) -> Ints:
     to_cell = h3_int.latlng_to_cell
     points = zip(latitudes.tolist(), longitudes.tolist(), strict=True)
     return np.fromiter((to_cell(lat, lng, resolution) for lat, lng in points), np.int64, latitudes.size)
+
+
+def is_in_cell(latitudes: Floats, longitudes: Floats, cell: int) -> Bools:
+    """Return which points are in a cell, shape (n,), without looking up the cell of each one.
+
+    The cell must have an even resolution, because only those cells are convex polygons of great-circle arcs.
+    """
+    corners = _to_unit_vectors(*np.array(h3_int.cell_to_boundary(cell)).T)
+    inward_normals = np.cross(corners, np.roll(corners, -1, axis=0))
+    points = _to_unit_vectors(latitudes, longitudes)
+    inside: Bools = (np.einsum("ek,pk->ep", inward_normals, points) >= 0).all(axis=0)
+    return inside
+
+
+def _to_unit_vectors(latitudes: Floats, longitudes: Floats) -> Floats:
+    north = np.radians(latitudes)
+    east = np.radians(longitudes)
+    return np.column_stack([np.cos(north) * np.cos(east), np.cos(north) * np.sin(east), np.sin(north)])
 
 
 @lru_cache(maxsize=16_384)

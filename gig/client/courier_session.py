@@ -27,11 +27,16 @@ CALL_LIMIT_S = 180.0
 CALL_PAUSE_S = 2.0
 # The maximum seconds that ``flush`` waits for a rate limit to end, such as the one after too many wrong codes.
 MAX_FLUSH_S = 120.0
+# The most positions that the server accepts in one batch.
+MAX_BATCH_SIZE = 1000
 
 
 @dataclass(frozen=True, slots=True)
 class Batching:
     """Batching settings for location updates. A batch is sent as soon as either limit is reached.
+
+    While the server is overloaded, batches are sent at the longer interval that it asks for. No position is lost, and
+    answers and progress reports are not delayed.
 
     Attributes:
         every_s: The interval between batches, in seconds.
@@ -49,7 +54,7 @@ class Batching:
 DEFAULT_BATCHING = Batching()
 
 
-class _PositionBatch:
+class PositionBatch:
     """The positions collected since the last batch was sent."""
 
     def __init__(self) -> None:
@@ -152,7 +157,7 @@ class CourierSession:
         self._events: asyncio.Queue[Event | Exception] = asyncio.Queue()
 
         self._batching = batching
-        self._batch = _PositionBatch()
+        self._batch = PositionBatch()
         self._batch_timer: asyncio.TimerHandle | None = None
         # When the last batch was sent, by the clock of the event loop.
         self._batch_sent_s = 0.0
@@ -193,10 +198,10 @@ class CourierSession:
     def add_position(self, latitude: float, longitude: float, time_s: float, accuracy_m: float) -> None:
         """Add a position to the next batch. ``time_s`` is the device time in Unix seconds."""
         self._batch.add(latitude, longitude, time_s, accuracy_m)
-        if len(self._batch) >= self._batching.size:
+        if len(self._batch) >= (MAX_BATCH_SIZE if self._stream.upload_interval_s else self._batching.size):
             self._send_positions()
         elif self._batch_timer is None:
-            due_s = self._batch_sent_s + self._batching.every_s
+            due_s = self._batch_sent_s + max(self._batching.every_s, self._stream.upload_interval_s)
             self._batch_timer = asyncio.get_running_loop().call_at(due_s, self._send_positions)
 
     async def events(self) -> AsyncGenerator[Event, None]:
@@ -373,7 +378,7 @@ class CourierSession:
             return
 
         batch = self._batch.to_message()
-        self._batch = _PositionBatch()
+        self._batch = PositionBatch()
         self._batch_sent_s = asyncio.get_running_loop().time()
         self._stream.send(courier_pb.ConnectRequest(locations=batch))
         self._connect()

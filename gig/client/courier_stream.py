@@ -82,6 +82,9 @@ class CourierStream:
         # Set when a message has had a response. A task clears it before it waits for the next one.
         self.responded = asyncio.Event()
 
+        # Seconds that an overloaded server asks the app to leave between location batches, or 0.
+        self.upload_interval_s = 0.0
+
         self._keep_alive_due_s = 0.0
         self._writer: asyncio.Task[None] | None = None
         # The tasks that end with the open stream: its writer, unary calls, and the timers of postponed messages.
@@ -177,12 +180,14 @@ class CourierStream:
         call.cancel()
         self._call = None
         self._writer = None
+        self.upload_interval_s = 0.0
         for task in self._tasks:
             task.cancel()
 
     def _receive(self, response: courier_pb.ConnectResponse) -> None:
         match response.WhichOneof("message"):
             case "ack":
+                self.upload_interval_s = response.ack.upload_interval.ToMilliseconds() / 1000
                 for entry in self.outbox.acknowledge(response.ack.number):
                     assert isinstance(entry.message, courier_pb.ConnectRequest)
                     self._handler.on_ack(entry.message)

@@ -9,7 +9,8 @@ from typing import Final
 from services.cluster.bus.nats_bus import join_cluster
 from services.edge.edge import Edge, load_edge_config
 from services.runtime.cluster_settings import ClusterSettings, get_advertised_address
-from services.runtime.metrics import make_process_registry, measure_loop_lag, register_loop_lag
+from services.runtime.event_loop import LoopMonitor
+from services.runtime.metrics import make_process_registry
 from services.runtime.process import stop_event, write_ready_file
 from services.runtime.tasks import wait_for
 
@@ -38,7 +39,7 @@ async def run_edge(settings: ClusterSettings) -> None:
         edge = Edge(settings, config, bus, registry)
         await edge.start()
 
-        lag_task = asyncio.create_task(measure_loop_lag(register_loop_lag(registry)))
+        lag_task = asyncio.create_task(LoopMonitor(registry).run())
         try:
             ports = edge.ports
             metrics_address = settings.own_metrics_address

@@ -123,7 +123,7 @@ class AdmissionControl:
             return False
         if self.limits.would_refuse(caller):
             return False
-        return self.limits.beyond_capacity()
+        return self.limits.beyond_capacity(method)
 
     def admit(
         self, method: Method, caller: Caller, origin: Origin, data: bytes, seconds_left: float | None, read: Reader

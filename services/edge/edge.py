@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from functools import partial
 
 from aiohttp import web
-from prometheus_client import CollectorRegistry
 
 from services.calls.bus import Bus
 from services.calls.tracing import add_tracing
@@ -26,13 +25,15 @@ from services.edge.grpc.server import RpcOptions, RpcServer
 from services.edge.http.connections import HttpLimits
 from services.edge.http_server import HttpOptions, HttpServer
 from services.edge.limits.limits import Limits, Quotas
+from services.edge.limits.queue_probe import QueueProbe
 from services.edge.markets.router import Router
 from services.edge.pages.base_map import BaseMaps, open_base_maps
 from services.edge.pages.redirects import Redirects
 from services.edge.serve import CallMetrics
 from services.runtime import process
-from services.runtime.metrics import PortTaken, PrometheusStatus, serve_status
+from services.runtime.metrics import PortTaken, PrometheusStatus, Registry, serve_status
 from services.runtime.settings import ALL_NETWORKS, Settings, SettingsError, is_local, parse_lifetime
+from services.runtime.tasks import end_tasks, start_task
 
 log = logging.getLogger(__name__)
 
@@ -147,7 +148,7 @@ class Edge:
         prometheus: Where the dashboards get their curves. A server that runs Prometheus itself updates it.
     """
 
-    def __init__(self, settings: Settings, config: EdgeConfig, bus: Bus, registry: CollectorRegistry) -> None:
+    def __init__(self, settings: Settings, config: EdgeConfig, bus: Bus, registry: Registry) -> None:
         self._settings = settings
         self._certificates = config.certificates
         self.prometheus = PrometheusStatus(settings.prometheus_url.rstrip("/"))
@@ -157,6 +158,7 @@ class Edge:
         self.devices = Devices(router.ask_about_session, limits.charge_request, lambda: bus.directory.markets)
         admission = AdmissionControl(config.tokens, limits, self.devices)
 
+        self._probe = QueueProbe(limits, registry)
         credentials = config.certificates.grpc_credentials() if config.certificates is not None else None
         rpc_options = RpcOptions(
             address=settings.grpc_address,
@@ -164,6 +166,7 @@ class Edge:
             connections=config.grpc_connections,
             credentials=credentials,
             token_required=config.token_required,
+            probe_address=self._probe.address,
         )
         registry.register(router.metrics)
         call_metrics = CallMetrics(registry)
@@ -185,7 +188,7 @@ class Edge:
         )
         self._http = HttpServer(router, registry, admission, call_metrics, http_options)
 
-        self._provider_task: asyncio.Task[None] | None = None
+        self._tasks: set[asyncio.Task[None]] = set()
         self._router = router
         self._registry = registry
         self._metrics_port = AsyncExitStack()
@@ -202,8 +205,9 @@ class Edge:
         self.devices.url = self._settings.public_url or f"{scheme}://{host}:{self._http.port}"
 
         await self._rpc.start()
+        start_task(self._probe.run(), self._tasks)
         if self._provider is not None:
-            self._provider_task = asyncio.create_task(self._provider.follow())
+            start_task(self._provider.follow(), self._tasks)
 
         self.ports = {"grpc": self._rpc.port, "http": self._http.port}
         if (address := self._settings.own_metrics_address) is not None:
@@ -232,8 +236,7 @@ class Edge:
         await self._rpc.drain()
 
     async def stop(self) -> None:
+        await end_tasks(self._tasks)
         await self._rpc.stop(GRACE_S)
         await self._http.stop()
-        if self._provider_task is not None:
-            self._provider_task.cancel()
         await self._metrics_port.aclose()

@@ -11,7 +11,6 @@ from typing import Any
 
 import aiohttp_cors
 from aiohttp import web
-from prometheus_client import CollectorRegistry
 
 from dispatcher.core.errors import NotAllowed
 from gig.v1 import bus_pb2 as bus_pb
@@ -30,7 +29,7 @@ from services.edge.pages.base_map import BaseMaps
 from services.edge.pages.redirects import CALLBACK, START, Redirects
 from services.edge.pages.sign_in import LoginCodes
 from services.edge.serve import CallMetrics
-from services.runtime.metrics import PortTaken, PrometheusStatus, status_routes
+from services.runtime.metrics import PortTaken, PrometheusStatus, Registry, status_routes
 
 # --- Browser apps of other sites (CORS)
 
@@ -131,7 +130,7 @@ class HttpServer:
     def __init__(
         self,
         router: Router,
-        registry: CollectorRegistry,
+        registry: Registry,
         admission: AdmissionControl,
         call_metrics: CallMetrics,
         options: HttpOptions,

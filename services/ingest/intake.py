@@ -93,8 +93,8 @@ class PositionTrail:
 
 # --- Intake
 
-# When this many batches are waiting, the intake processes them without waiting for the next tick.
-MAX_WAITING_BATCHES = 4096
+# When this many batches are waiting, the intake processes them before the next tick. That takes about 10 ms.
+MAX_WAITING_BATCHES = 256
 # Reasons for unused positions, besides those of PositionFault: columns of different lengths, and a server error.
 SHAPE = "shape"
 FAILED = "failed"

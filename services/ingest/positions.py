@@ -75,7 +75,7 @@ class Positions:
         self._subscriptions = subscriptions
 
         # The time when the server last heard from each courier, by number. The default is the time of the load.
-        self._heard_ms: dict[int, int] = {}
+        self._heard_ms: Ints = np.zeros(0, np.int64)
         self._loaded_ms = 0
         # The same for the app that shows offers. An app that only sends positions does not count.
         self._called_ms: Ints = np.zeros(0, np.int64)
@@ -102,8 +102,9 @@ class Positions:
         now_ms = self._clock.now() // 1000
 
         # Count from the load, because apps could not reach the market before.
-        self._heard_ms.clear()
         self._loaded_ms = now_ms
+        self._grow()
+        self._heard_ms.fill(now_ms)
         self._called_ms.fill(now_ms)
 
         ids = list(courier_ids)
@@ -132,11 +133,16 @@ class Positions:
 
         self._heard_ms[number] = self._clock.now() // 1000
         if not from_tracker:
-            self._get_call_times_ms()[number] = self._heard_ms[number]
+            self._called_ms[number] = self._heard_ms[number]
 
     def heard_ms(self, number: int) -> int:
         """Return the time when the server last heard from the courier, in Unix milliseconds of the market's clock."""
-        return self._heard_ms.get(number, self._loaded_ms)
+        return int(self._heard_ms[number])
+
+    def find_quiet(self, numbers: Ints, since_us: int) -> Ints:
+        """Return the numbers of the couriers whose phone has made no contact since a market time."""
+        quiet: Ints = numbers[self._heard_ms[numbers] * 1000 < since_us]
+        return quiet
 
     def find_stale(self, numbers: Ints, now_us: int) -> Ints:
         """Return the numbers of the couriers whose position is too old for matching, in the given order."""
@@ -147,23 +153,22 @@ class Positions:
     def find_unreachable(self, numbers: Ints, now_us: int) -> list[int]:
         """Return the numbers of the couriers with neither recent contact from their app nor a push subscription."""
         policy = queries.policy(self._market())
-        called_ms = self._get_call_times_ms()
         limit_us = duration_us(policy.couriers.contact_limit) or position_limit_us(policy)
         oldest_ms = (now_us - limit_us) // 1000
 
         unreachable_numbers = []
-        for number in numbers[called_ms[numbers] < oldest_ms].tolist():
+        for number in numbers[self._called_ms[numbers] < oldest_ms].tolist():
             courier_id = self._courier_id(number)
             if not self._is_in_grace(courier_id) and not self._subscriptions(courier_id):
                 unreachable_numbers.append(number)
         return unreachable_numbers
 
-    def _get_call_times_ms(self) -> Ints:
-        """Return the time of each app's last call, with an element for every courier."""
+    def _grow(self) -> None:
+        """Extend the contact times to all couriers that the market knows."""
         count = len(queries.numbers_by_id(self._market())) + 1  # numbers begin at 1
         if count > self._called_ms.size:
+            self._heard_ms = np.append(self._heard_ms, np.full(count, self._loaded_ms))
             self._called_ms = np.append(self._called_ms, np.full(count, self._loaded_ms))
-        return self._called_ms
 
     def find_old_positions(self, now_us: int) -> frozenset[int]:
         """Return the numbers of couriers online whose position is too old for matching."""
@@ -235,8 +240,9 @@ class Positions:
     def add_courier(self, body: events_pb.CourierOnline) -> None:
         """Add the position of a courier who has just come online. Raises nothing."""
         now_ms = self._clock.now() // 1000
+        self._grow()
         self._heard_ms[body.courier_number] = now_ms
-        self._get_call_times_ms()[body.courier_number] = now_ms
+        self._called_ms[body.courier_number] = now_ms
         self.intake.ignored_batches.pop(body.courier_number, None)
 
         earlier_ms = timestamp_us(body.position_time) // 1000
@@ -329,6 +335,9 @@ class LivePositions:
         couriers = zip(queries.courier_ids(self._market, numbers), numbers.tolist(), strict=True)
         times = (now_us if in_grace(courier_id) else heard_ms(number) * 1000 for courier_id, number in couriers)
         return np.fromiter(times, np.int64, numbers.size)
+
+    def find_quiet(self, numbers: Ints, since_us: int) -> Ints:
+        return self._positions.find_quiet(numbers, since_us)
 
     def stale_online(self, now_us: int) -> frozenset[int]:
         return self._positions.stale_online(now_us)

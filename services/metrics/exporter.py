@@ -44,7 +44,7 @@ class MeasureCollector(Collector):
         rows_by_name = {metric.name: _read_rows(metric, readings) for metric in METRICS if not metric.people}
 
         for metric in METRICS:
-            # A statistic over people stands by itself, and takes a pass over all couriers. So it gets its own step.
+            # A statistic over people uses the reading's fixed arrays, so it can have its own step.
             rows = _read_rows(metric, large_markets) if metric.people else rows_by_name[metric.name]
             family = _CLASSES[metric.kind](metric.name, metric.help, labels=["market", *metric.labels])
             for row in rows:

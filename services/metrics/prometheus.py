@@ -21,13 +21,12 @@ from time import monotonic
 from typing import Any
 
 import yaml
-from prometheus_client import CollectorRegistry
 
 from dispatcher.core.times import to_unix_us
 from services.local.conda import CONDA_CHANNEL, InstallationFailed, install_package
 from services.local.installations import get_installation_folder, list_newest_first
 from services.runtime.clock import SharedClock
-from services.runtime.metrics import NoPrometheus, PrometheusStatus, render_metrics
+from services.runtime.metrics import NoPrometheus, PrometheusStatus, Registry, render_metrics
 from services.runtime.process import end_with_parent
 from services.runtime.settings import Settings
 
@@ -204,9 +203,7 @@ class MetricsPort(ThreadingHTTPServer):
     MAX_STALE_S, scrapes fail instead. The page is empty until ``is_ready`` returns true.
     """
 
-    def __init__(
-        self, registry: CollectorRegistry, patience_s: float, is_ready: Callable[[], bool] = lambda: True
-    ) -> None:
+    def __init__(self, registry: Registry, patience_s: float, is_ready: Callable[[], bool] = lambda: True) -> None:
         super().__init__(("127.0.0.1", 0), _MetricsHandler)
         self._registry = registry
         self._patience_s = patience_s
@@ -274,7 +271,7 @@ class EmbeddedPrometheus:
         """Return false during a simulation's warm-up, which would distort the dashboards and fire alerts."""
         return self._clock is None or self._clock.now() >= self._start_us
 
-    async def keep_running(self, registry: CollectorRegistry, page: str, status: PrometheusStatus) -> None:
+    async def keep_running(self, registry: Registry, page: str, status: PrometheusStatus) -> None:
         """Install Prometheus if necessary, and start it again whenever it ends, until cancelled.
 
         Args:

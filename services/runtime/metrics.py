@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from enum import StrEnum, auto
 from importlib.metadata import version
-from time import perf_counter
 
 from aiohttp import web
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, ProcessCollector
@@ -16,13 +15,10 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
+from services.runtime.event_loop import LATENCY_BUCKETS_S, LoopMonitor
 from services.runtime.steps import Steps
 
 # --- Histograms of the worker
-
-LATENCY_BUCKETS_S = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
-# Wall seconds between two measurements of the event loop.
-LAG_EVERY_S = 0.05
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,7 +50,7 @@ class ServiceMetrics:
     """The histograms of a process.
 
     Attributes:
-        loop_lag: Seconds by which the event loop runs timers too late.
+        loop: Measures the load on the event loop.
         router: Seconds of a request to a router.
     """
 
@@ -89,7 +85,7 @@ class ServiceMetrics:
         text = "Age of the oldest event being delivered to an operator webhook"
         self._webhook_lag = Gauge("gig_webhook_lag_seconds", text, labels, registry=registry)
 
-        self.loop_lag = register_loop_lag(registry)
+        self.loop = LoopMonitor(registry)
         text = "Router request latency, including failed requests"
         self.router = Histogram("gig_router_request_seconds", text, registry=registry, buckets=LATENCY_BUCKETS_S)
 
@@ -112,26 +108,20 @@ class ServiceMetrics:
             metric.remove_by_labels({"market": market_id})
 
 
-def register_loop_lag(registry: CollectorRegistry) -> Histogram:
-    """Return the histogram for measure_loop_lag."""
-    text = "Event loop lag, measured as timer delay"
-    return Histogram("gig_event_loop_lag_seconds", text, registry=registry, buckets=LATENCY_BUCKETS_S)
-
-
-async def measure_loop_lag(histogram: Histogram) -> None:
-    """Record how late the event loop runs a timer, until cancelled."""
-    while True:
-        due_s = perf_counter() + LAG_EVERY_S
-        await asyncio.sleep(LAG_EVERY_S)
-        histogram.observe(max(perf_counter() - due_s, 0.0))
-
-
 # --- The page /metrics
 
 
-def make_process_registry() -> CollectorRegistry:
+class Registry(CollectorRegistry):
+    """A registry whose ``preparations`` are awaited before each scrape, because collectors cannot work in slices."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.preparations: list[Callable[[], Awaitable[None]]] = []
+
+
+def make_process_registry() -> Registry:
     """Return a registry that has the version, CPU time, memory and open files of this process."""
-    registry = CollectorRegistry()
+    registry = Registry()
     ProcessCollector(registry=registry)
     build = Gauge("gig_build_info", "Always 1, labelled with the running version", ["version"], registry=registry)
     build.labels(version("gig-dispatch")).set(1)
@@ -148,7 +138,7 @@ class _Collected(Collector):
         return self.metrics
 
 
-async def render_metrics(registry: CollectorRegistry, accept: str) -> tuple[bytes, str]:
+async def render_metrics(registry: Registry, accept: str) -> tuple[bytes, str]:
     """Return the metrics in the format that the header Accept asks for, and its content type.
 
     Collectors read state that the event loop changes, so they run on the loop. It serves calls between two metrics.
@@ -157,6 +147,9 @@ async def render_metrics(registry: CollectorRegistry, accept: str) -> tuple[byte
         encode, content_type = choose_encoder(accept)
     except (TypeError, ValueError):  # the version in the header is not a number
         encode, content_type = choose_encoder("")
+
+    for prepare in registry.preparations:
+        await prepare()
 
     metrics = []
     steps = Steps()
@@ -216,7 +209,7 @@ class PortTaken(RuntimeError):
     """The server cannot listen on an address, for example because another process uses the port."""
 
 
-def status_routes(registry: CollectorRegistry, ready: Callable[[], bool]) -> list[web.RouteDef]:
+def status_routes(registry: Registry, ready: Callable[[], bool]) -> list[web.RouteDef]:
     """Return the routes /metrics, /healthz and /readyz."""
 
     async def metrics(request: web.Request) -> web.Response:
@@ -236,7 +229,7 @@ def status_routes(registry: CollectorRegistry, ready: Callable[[], bool]) -> lis
 
 @asynccontextmanager
 async def serve_status(
-    address: str, registry: CollectorRegistry, ready: Callable[[], bool], extra_routes: Iterable[web.RouteDef] = ()
+    address: str, registry: Registry, ready: Callable[[], bool], extra_routes: Iterable[web.RouteDef] = ()
 ) -> AsyncIterator[int]:
     """Serve /metrics, /healthz, /readyz and ``extra_routes`` during the block; yield the port. Raises PortTaken."""
     app = web.Application()

@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import AsyncIterator, Iterable
 from time import thread_time
+from typing import TypeVar
+
+T = TypeVar("T")
 
 # The length of a pause, as a multiple of the step before it. Yielding just once would not do: a call needs many
 # iterations of the event loop, and would wait for another step in each of them.
@@ -11,15 +15,24 @@ PAUSE_PER_WORK = 1.5
 
 
 class Steps:
-    """Paces long work. ``cost_s``: the processor time of the steps that have ended, in seconds."""
+    """Paces long work. ``cost_s`` is the CPU time of the finished steps, in seconds."""
 
-    def __init__(self) -> None:
+    def __init__(self, pause_per_work: float = PAUSE_PER_WORK) -> None:
         self.cost_s = 0.0
+        self._pause_per_work = pause_per_work
         self._began_s = thread_time()
 
     async def pause(self) -> None:
         """End a step, and leave the event loop to others for longer than the step took."""
         took_s = thread_time() - self._began_s
         self.cost_s += took_s
-        await asyncio.sleep(took_s * PAUSE_PER_WORK)
+        await asyncio.sleep(took_s * self._pause_per_work)
         self._began_s = thread_time()
+
+    async def slices(self, items: Iterable[T], size: int) -> AsyncIterator[list[T]]:
+        """Yield a copy of the items in slices, and pause between them. An item may be outdated when its turn comes."""
+        pending = list(items)
+        for start in range(0, len(pending), size):
+            if start:
+                await self.pause()
+            yield pending[start : start + size]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import logging
 from abc import ABC, abstractmethod
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
@@ -11,6 +10,7 @@ from contextlib import asynccontextmanager, suppress
 from time import monotonic
 from typing import Any, TypeVar
 
+from services.runtime import garbage
 from services.runtime.logs import redacted_traceback
 
 log = logging.getLogger(__name__)
@@ -18,12 +18,6 @@ T = TypeVar("T")
 
 # Wall seconds until a task that still runs is cancelled again.
 CANCEL_EVERY_S = 0.1
-# Wall seconds between two full garbage collections. Each pauses the process while it scans all objects.
-COLLECT_EVERY_S = 3600.0
-# Wall seconds between two collections of young objects. Each message of a courier's stream replaces some objects, and
-# Python counts only the net growth. On its own, it would wait until the objects of all streams are young, and scan them
-# in one long pause.
-COLLECT_YOUNG_EVERY_S = 0.5
 # Wall seconds for which long work may block the event loop.
 TURN_S = 0.005
 
@@ -115,34 +109,22 @@ async def time_limit(seconds: float | None, make_error: Callable[[], Exception])
         raise make_error() from None
 
 
-def run_process(main: Coroutine[Any, Any, None]) -> None:
-    """Run the main coroutine of a process, then end all tasks that are left.
+def run_process(main: Coroutine[Any, Any, T]) -> T:
+    """Run the main coroutine of a process beside scheduled garbage collections, then end all tasks that are left.
 
     ``asyncio.run`` alone cancels them only once, and never returns if one of them loses that cancellation.
     """
 
-    async def run() -> None:
-        _schedule_collections(generation=1, every_s=COLLECT_YOUNG_EVERY_S)
-        # gRPC and errors leave reference cycles among old objects after a long call.
-        _schedule_collections(generation=2, every_s=COLLECT_EVERY_S)
+    async def run() -> T:
+        collectors = asyncio.gather(garbage.collect_young(), garbage.collect_old())
         try:
-            await main
+            return await main
         finally:
+            await end_tasks([collectors])
             while remaining_tasks := asyncio.all_tasks() - {asyncio.current_task()}:
                 await end_tasks(remaining_tasks)
 
-    asyncio.run(run())
-
-
-def _schedule_collections(generation: int, every_s: float) -> None:
-    """Run the garbage collector on a generation and the younger ones, at an interval in wall seconds."""
-    loop = asyncio.get_running_loop()
-
-    def collect() -> None:
-        gc.collect(generation)
-        loop.call_later(every_s, collect)
-
-    loop.call_later(every_s, collect)
+    return asyncio.run(run())
 
 
 class PeriodicTask(ABC):

@@ -184,6 +184,7 @@ class MarketHost:
             activity=self.activity,
             routes=Routes(config.table, router),
             pushes=self.pushes,
+            loop=metrics.loop,
         )
         self.webhooks = WebhookService(self.runtime, self.failures, self._metrics)
 

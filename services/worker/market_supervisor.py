@@ -39,6 +39,7 @@ from services.worker.dispatch.solver_processes import SolverProcesses
 from services.worker.host import devices
 from services.worker.host.order_outcomes import ORDER_METHODS
 from services.worker.host.responses import Recipient, finish, record_accesses
+from services.worker.host.tour_limit import TourLimit
 from services.worker.market_host import DatabaseLinks, MarketConfig, MarketHost
 from services.worker.methods.access_service import AccessService
 from services.worker.methods.addresses import Addresses
@@ -126,6 +127,7 @@ class MarketWorker:
         self._runtime = host.runtime
         runtime = host.runtime
         self._addresses = Addresses(runtime, address_source)
+        self._tour_limit = TourLimit()
         availability = AvailabilityByArea(runtime)
         services = (
             JobService(runtime, host.watches, host.courier_views, self._addresses, order_reader, availability),
@@ -162,6 +164,7 @@ class MarketWorker:
 
         self._runtime.sign_outs.check(call.caller)
         self._record_contact(call.caller)
+        self._tour_limit.charge(self._runtime.market, call)
         if call.method not in ORDER_METHODS:
             return await self._run_handler(call)
         with self._host.order_outcomes.observe(call.request.client_id):
@@ -205,6 +208,7 @@ class MarketWorker:
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:
         """Open a courier's stream. It takes over from an earlier connection of the same courier."""
         self._runtime.check_not_stopping()
+        self._tour_limit.charge(self._runtime.market, call)
         return Connection(self._runtime, self._host.sessions, call, outbox)
 
     async def _finish_response(self, call: Call[Any], response: Message) -> bytes:

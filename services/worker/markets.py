@@ -17,7 +17,6 @@ from typing import Any
 
 import asyncpg
 import shapely
-from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core.errors import PolicyError
@@ -36,7 +35,7 @@ from services.metrics.exporter import MeasureCollector
 from services.routing.router import RouterConfig, Routers
 from services.runtime.disks import Disk
 from services.runtime.logs import describe_failure, redacted_traceback
-from services.runtime.metrics import BackupStatus, ServiceMetrics, measure_loop_lag
+from services.runtime.metrics import BackupStatus, Registry, ServiceMetrics
 from services.runtime.settings import Settings, SettingsError
 from services.runtime.tasks import TaskTimer
 from services.runtime.warm_process import WarmProcess
@@ -88,7 +87,7 @@ class Markets:
         configs: Sequence[MarketConfig],
         pool: asyncpg.Pool,
         dsn: str,
-        registry: CollectorRegistry,
+        registry: Registry,
         *,
         may_be_empty: bool = False,
         backups: BackupStatus | None = None,
@@ -134,12 +133,13 @@ class Markets:
         self._supervisors: dict[str, MarketSupervisor] = {}
         self.supervisors: Mapping[str, MarketSupervisor] = MappingProxyType(self._supervisors)
         timers = (snapshots.run(), retention.run(), audits.run())
-        for work in (*timers, measure_loop_lag(self._metrics.loop_lag), self._watch_clocks()):
+        for work in (*timers, self._metrics.loop.run(), self._watch_clocks()):
             self.supervision.start(work)
         self._loads = asyncio.Semaphore(MAX_CONCURRENT_LOADS)
 
         registry.register(ServiceCollector(self._scraped_markets, pool))
         registry.register(MeasureCollector(self._readings))
+        registry.preparations.append(self._refresh_readings)
 
     @property
     def database_silent_s(self) -> float:
@@ -159,6 +159,10 @@ class Markets:
     def standby_lags(self) -> dict[str, float]:
         """Return, for each followed market, the number of events that this process lags behind."""
         return self._shared.links.following.lags()
+
+    async def _refresh_readings(self) -> None:
+        for supervisor in list(self._supervisors.values()):
+            await supervisor.host.readings.refresh()
 
     def _readings(self) -> dict[str, Reading]:
         return {market_id: supervisor.host.readings.latest() for market_id, supervisor in self._supervisors.items()}

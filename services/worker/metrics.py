@@ -119,11 +119,11 @@ def _read_locations(market: ScrapedMarket) -> Mapping[str, float]:
 
 def _read_position_ages(market: ScrapedMarket) -> Mapping[str, float]:
     host = market.host
-    numbers = queries.courier_numbers(host.market, host.measures.records.online)
+    numbers = queries.couriers_in_shift(host.market)
     if not numbers.size:
         return {}
 
-    heard_ms = np.array([host.positions.index.last_ms(number) for number in numbers.tolist()], np.float64)
+    heard_ms = host.positions.index.times_ms(numbers)
     ages = np.quantile(np.maximum(host.clock.now() / 1000 - heard_ms, 0.0) / 1000, QUANTILES)
     return {str(share): float(age) for share, age in zip(QUANTILES, ages, strict=True)}
 

@@ -20,7 +20,7 @@ from matching.solve.assignment import Assignment
 from services.worker.market_host import MarketHost
 
 # Methods of a position source, whose results are kept.
-POSITION_METHODS = ("get_delta", "positions_e7", "last_heard_us", "stale_online")
+POSITION_METHODS = ("get_delta", "positions_e7", "last_heard_us", "find_quiet", "stale_online")
 
 
 @dataclass(frozen=True, slots=True)

@@ -166,6 +166,7 @@ def period_settled(state: MarketState, event: Event) -> None:
     courier = state.couriers[body.courier_id]
     clock = state.clocks[body.courier_id]
     clock.advance(courier.state, state.time_us)
+    state.columns.nominal_ends_us.pop(state.courier_index[body.courier_id], None)
     clock.add_top_up(body.top_up.minor_units, state.job_rules.period_counts)
 
     # The top-up belongs to the period that ends. The next period begins now if the courier is at work.

@@ -53,6 +53,9 @@ class PositionSource(Protocol):
     def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
         """Return when each courier was last heard, market time in microseconds. An open stream counts as now."""
 
+    def find_quiet(self, numbers: Ints, since_us: int) -> Ints:
+        """Return the couriers who may not have been heard since a market time. Must be fast for a whole fleet."""
+
     def stale_online(self, now_us: int) -> frozenset[int]:
         """Return the numbers of couriers online whose position is too old for matching."""
 
@@ -83,6 +86,9 @@ class SimulatedPositions:
 
     def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
         return np.full(numbers.size, now_us, np.int64)
+
+    def find_quiet(self, numbers: Ints, since_us: int) -> Ints:  # noqa: ARG002 - only last_heard_us decides
+        return numbers
 
     def stale_online(self, now_us: int) -> frozenset[int]:  # noqa: ARG002 - none at any time
         return frozenset()
@@ -471,6 +477,7 @@ class Scheduler:
     ) -> list[tuple[str, int]]:
         """Return the id and last contact time of each courier who was last heard before ``before_us``."""
         columns = self._market.state.columns
+        numbers = positions.find_quiet(numbers, before_us)
         heard_us = positions.last_heard_us(numbers, now_us)
         rows = np.flatnonzero(heard_us < before_us)
         return [(columns.ids[numbers.item(row)], heard_us.item(row)) for row in rows.tolist()]

@@ -135,7 +135,7 @@ def _restore_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> 
         columns.start_longitude_e7[number] = row.start_longitude_e7 if has_start else NOWHERE
 
         if courier.plan:
-            columns.set_plan(number, *plans.get_plan_end(state, courier))
+            plans.write_plan_columns(state, courier, number)
             stops = find_awaited_stops(courier.plan, saved.delays.spare_s)
             state.learned.delays.change_plan(number, stops, state.learned.delays.as_of_us)
         if courier.HasField("silent_since"):

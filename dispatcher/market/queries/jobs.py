@@ -30,7 +30,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.offers import ClosedOffer
 from dispatcher.market.travel import disclosure
 from dispatcher.market.travel.live_etas import estimate_pickup_delay_us
-from dispatcher.market.travel.plans import arrived_us, find_overdue_stop, route_metres
+from dispatcher.market.travel.plans import arrived_us, find_overdue_stops, route_metres
 from dispatcher.pricing.cancellation import is_pickup_late
 from geo.units import Point
 from gig.v1 import events_pb2 as events_pb
@@ -360,11 +360,7 @@ def setbacks(market: Market) -> Iterator[events_pb.StopReported]:
 def long_stays(market: Market, by_us: int) -> Iterator[tuple[job_pb.Job, int]]:
     """Yield each job whose courier is at a stop that they should have left by ``by_us``, with the time of arrival."""
     state = market.state
-    for courier in state.couriers.values():
-        stop = find_overdue_stop(state, courier, by_us)
-        if stop is None:
-            continue
-
+    for stop in find_overdue_stops(state, by_us).values():
         since_us = arrived_us(state, stop)
         if since_us:
             yield state.jobs[stop.job_id], since_us

@@ -315,9 +315,16 @@ def hourly_couriers(market: Market) -> list[courier_pb.Courier]:
     return [market.state.couriers[columns.ids[number]] for number in sorted(columns.hourly)]
 
 
+def couriers_keeping_goods(market: Market) -> list[courier_pb.Courier]:
+    """Return the couriers who are offline and still have jobs."""
+    columns = market.state.columns
+    numbers = np.flatnonzero((columns.end_us != 0) & (columns.jobs == 0))
+    return [market.state.couriers[courier_id] for courier_id in courier_ids(market, numbers)]
+
+
 def couriers_on_break(market: Market) -> list[str]:
     """Return the ids of the couriers who are on a break."""
-    return [courier.courier_id for courier in hourly_couriers(market) if courier.HasField("break_start_time")]
+    return courier_ids(market, np.flatnonzero(market.state.columns.on_break))
 
 
 def quiet_since_us(market: Market, courier_id: str, now_us: int) -> int:
@@ -330,8 +337,7 @@ def quiet_since_us(market: Market, courier_id: str, now_us: int) -> int:
 def couriers_in_shift(market: Market) -> Ints:
     """Return the numbers, ascending, of all couriers in a shift, also those who can get no offer now."""
     columns = market.state.columns
-    on_break = courier_numbers(market, couriers_on_break(market))
-    return np.unique(np.concatenate([columns.online_numbers(), columns.numbers_with_jobs(), on_break]))
+    return np.flatnonzero(columns.available | columns.has_offer | columns.jobs | columns.on_break)
 
 
 def is_paid_by_hour(market: Market, courier_id: str) -> bool:

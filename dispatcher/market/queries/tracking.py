@@ -99,7 +99,9 @@ class JobCouriers:
         if not jobs:
             return {}
 
-        self._legs = {number: legs for number, legs in self._legs.items() if number in state.columns.plans}
+        if len(self._legs) > 2 * len(state.columns.plans):  # rare, so that the amortised cost is constant
+            self._legs = {number: legs for number, legs in self._legs.items() if number in state.columns.plans}
+
         views = [
             build_view(state, job, point, seen_us, self._trail, as_planned=as_planned)
             for job, (point, seen_us) in zip(jobs, self._get_positions(state, jobs), strict=True)

@@ -23,8 +23,8 @@ from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from dispatcher.market.travel.disclosure import disclose_to_anyone, without_offers
 from dispatcher.market.travel.speeds import get_paces
 from dispatcher.pricing.tariffs import find_tariff
-from geo.positions.cells import cell_at, cell_centre, cells_at, radius_m
-from geo.travel.models import EARTH_RADIUS_M, great_circle_m
+from geo.positions.cells import cell_at, cell_centre, is_in_cell, radius_m
+from geo.travel.models import EARTH_RADIUS_M
 from geo.units import Bools, Floats, Ints, from_e7_array
 from gig.v1 import types_pb2 as types_pb
 from matching.loads import AMOUNTS, can_carry, has_passengers
@@ -119,8 +119,7 @@ class _Area:
     def __init__(self, state: MarketState, pickup: types_pb.Position, now_us: int) -> None:
         self._state = state
         self._cell = cell_at(pickup.latitude, pickup.longitude, RESOLUTION)
-        self._centre = cell_centre(self._cell)
-        latitude, longitude = self._centre
+        latitude, longitude = cell_centre(self._cell)
 
         # Take the median of eight directions, because on roads a single one may lead over a mountain.
         radius = degrees(radius_m(self._cell) / EARTH_RADIUS_M)
@@ -134,7 +133,7 @@ class _Area:
 
     def contains(self, latitude_e7: Ints, longitude_e7: Ints) -> Bools:
         """Return which positions are in the area, shape (n,)."""
-        return self._contains(from_e7_array(latitude_e7), from_e7_array(longitude_e7))
+        return is_in_cell(from_e7_array(latitude_e7), from_e7_array(longitude_e7), self._cell)
 
     def list_waiting(self, unbacked_ids: set[str], *, with_passengers: bool) -> Ints:
         """Return the numbers of the jobs with the same kind of load that wait in the area, ahead of a new job."""
@@ -147,14 +146,7 @@ class _Area:
 
         is_same_kind: Bools = has_passengers(loads) == with_passengers
         latitudes, longitudes = pickups[is_same_kind].T
-        return numbers[is_same_kind][self._contains(latitudes, longitudes)]
-
-    def _contains(self, latitudes: Floats, longitudes: Floats) -> Bools:
-        # Filter by distance first, because computing the cell of a position is slower.
-        metres = great_circle_m(latitudes, longitudes, *np.array([self._centre]).T)
-        inside: Bools = metres < 2 * radius_m(self._cell)
-        inside[inside] = cells_at(latitudes[inside], longitudes[inside], RESOLUTION) == self._cell
-        return inside
+        return numbers[is_same_kind][is_in_cell(latitudes, longitudes, self._cell)]
 
 
 def _expected_wait_s(surplus: int, free_in_s: Floats, reach_s: float) -> float | None:

@@ -24,7 +24,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from dispatcher.market.state.rounds import QueuedJob
-from dispatcher.market.travel.plans import count_urgent_jobs, find_overdue_stop, left_us
+from dispatcher.market.travel.plans import count_urgent_jobs, find_overdue_stops, left_us
 from dispatcher.pricing.terms import build_weights, pays_driving
 from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
@@ -197,17 +197,13 @@ def delay_overdue_couriers(problem: Problem, state: MarketState, numbers: Ints, 
     if not matching.HasField("overdue_after"):
         return problem
 
-    columns = state.columns
-    busy_indexes = columns.jobs[numbers].nonzero()[0]
-    if not busy_indexes.size:
+    if not state.columns.jobs[numbers].any():
         return problem
 
     by_us = now_us - duration_us(matching.overdue_after)
     starts_in_s = problem.couriers.starts_in_s.copy()
-    for index, number in zip(busy_indexes.tolist(), numbers[busy_indexes].tolist(), strict=True):
-        stop = find_overdue_stop(state, state.couriers[columns.ids[number]], by_us)
-        if stop is not None:
-            starts_in_s[index] += (by_us - left_us(state, stop)) / SECOND
+    for number, stop in find_overdue_stops(state, by_us).items():
+        starts_in_s[numbers == number] += (by_us - left_us(state, stop)) / SECOND
 
     return replace(problem, couriers=replace(problem.couriers, starts_in_s=starts_in_s))
 

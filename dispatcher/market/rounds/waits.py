@@ -19,7 +19,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.market.travel.disclosure import coarsen_couriers, without_matching
-from dispatcher.market.travel.plans import find_overdue_stop, left_us
+from dispatcher.market.travel.plans import find_overdue_stops, left_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from matching.filters.registry import FILTERS, EligibilityFilter
@@ -164,11 +164,9 @@ def find_stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: in
         if job_id in state.queue and now_us - since_us >= limit_us:
             yield StuckJob(job_id, since_us, _describe_no_courier(state, state.jobs[job_id], since_us, now_us))
 
-    for courier_id, courier in state.couriers.items():
-        stop = find_overdue_stop(state, courier, now_us - LATE_US)
-        if stop is None:
-            continue
-        if courier.HasField("silent_since") and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
+    for number, stop in find_overdue_stops(state, now_us - LATE_US).items():
+        courier_id = state.columns.ids[number]
+        if courier_id in state.silent and state.jobs[stop.job_id].state == lifecycle.PICKED_UP:
             continue  # reported as lost contact, by dispatcher.market.couriers.lost_contact
 
         expected_us = left_us(state, stop)

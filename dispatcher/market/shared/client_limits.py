@@ -120,11 +120,13 @@ def find_unbacked_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) ->
     in_grace = groups[Group.CANCELLED_IN_GRACE]
     other_cancelled = groups[Group.CANCELLED]
 
-    unbacked_ids = set[str]()
-    for client_id, active_ids in groups[Group.ACTIVE].items():
-        if len(active_ids) == 1 and client_id not in in_grace and client_id not in other_cancelled:
-            continue  # without cancellations, the allowance is at least one job
+    # Without cancellations, the allowance is at least one job, so most clients need no check.
+    active = groups[Group.ACTIVE]
+    client_ids = state.client_jobs.busy_client_ids | (active.keys() & (in_grace.keys() | other_cancelled.keys()))
 
+    unbacked_ids = set[str]()
+    for client_id in client_ids:
+        active_ids = active[client_id]
         cancellations = len(in_grace.get(client_id, ())) + len(other_cancelled.get(client_id, ()))
         allowance = get_client_limits(state, client_id).trusted_jobs + len(completed.get(client_id, ()))
         allowance -= max(cancellations - forgiven, 0)

@@ -233,11 +233,7 @@ def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None
     number = state.courier_index[courier.courier_id]
     if state.job_rules.shares_en_route or state.learned.delays.stops:
         etas.count_waits(state, courier, number)
-
-    if courier.plan:
-        state.columns.set_plan(number, *plans.get_plan_end(state, courier))
-    else:
-        state.columns.set_plan(number, None, 0)
+    plans.write_plan_columns(state, courier, number)
 
 
 def remove_from_courier(

@@ -53,6 +53,8 @@ class ClientJobs:
     _memberships: dict[str, tuple[Group, str]] = field(default_factory=dict)
     # group -> client id -> job ids
     _groups: dict[Group, dict[str, set[str]]] = field(default_factory=lambda: {group: {} for group in Group})
+    # The clients with more than one active job, as of the last call of ``groups``.
+    busy_client_ids: set[str] = field(default_factory=set)
 
     def mark_changed(self, job_id: str) -> None:
         """Note that a job is new or changes."""
@@ -67,6 +69,8 @@ class ClientJobs:
         group, client_id = self._memberships.pop(job_id)
         by_client = self._groups[group]
         by_client[client_id].remove(job_id)
+        if group is Group.ACTIVE and len(by_client[client_id]) == 1:
+            self.busy_client_ids.discard(client_id)
         if not by_client[client_id]:
             del by_client[client_id]
 
@@ -88,5 +92,7 @@ class ClientJobs:
                 self.remove(job_id)
                 self._memberships[job_id] = group, job.client_id
                 self._groups[group].setdefault(job.client_id, set()).add(job_id)
+                if group is Group.ACTIVE and len(self._groups[group][job.client_id]) > 1:
+                    self.busy_client_ids.add(job.client_id)
 
         return self._groups

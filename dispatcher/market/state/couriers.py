@@ -50,7 +50,9 @@ class CourierColumns:
         available: 1 if free for an offer.
         en_route: 1 with jobs in progress and no open offer.
         has_offer: 1 with an open offer and no job in progress.
+        on_break: 1 during a break.
         jobs: The number of jobs in progress; 0 while offline.
+        next_us: The ETA at the next stop of the plan.
         end_us, end_latitude, end_longitude: When and where (in degrees) the plan ends.
         home_latitude, home_longitude: The destination that the courier has set, in degrees, or NaN.
         online_us: The start of the shift.
@@ -74,7 +76,9 @@ class CourierColumns:
     available: Ints
     en_route: Ints
     has_offer: Ints
+    on_break: Ints
     jobs: Ints
+    next_us: Ints
     end_us: Ints
     end_latitude: Floats
     end_longitude: Floats
@@ -96,6 +100,8 @@ class CourierColumns:
         self.hourly: set[int] = set()
         # Rows of dispatcher.market.travel.plans, cached until the plan changes.
         self.plans: dict[int, Floats] = {}
+        # When each plan would end without the traffic factor, cached until the plan or the courier's clock changes.
+        self.nominal_ends_us: dict[int, int] = {}
 
     def _grow(self, rows: int) -> None:
         for name, kind in CourierColumns.__annotations__.items():
@@ -151,9 +157,11 @@ class CourierColumns:
         takes_offers = not courier.closing and not is_on_break
 
         self.available[number] = takes_offers and courier.state == courier_pb.COURIER_STATE_FREE
+        self.on_break[number] = is_on_break
         self.jobs[number] = jobs
         self.en_route[number] = takes_offers and jobs > 0 and not has_offer
         self.has_offer[number] = takes_offers and has_offer and not jobs
+        self.nominal_ends_us.pop(number, None)
 
     def set_free(self, number: int, courier: courier_pb.Courier) -> None:
         """Update the time at which the courier became free, if the record has one."""
@@ -169,9 +177,11 @@ class CourierColumns:
             self.home_latitude[number] = np.nan
             self.home_longitude[number] = np.nan
 
-    def set_plan(self, number: int, end: Point | None, end_us: int) -> None:
-        """Update where and when the plan ends. ``end`` is None if the courier has no plan."""
+    def set_plan(self, number: int, next_us: int, end: Point | None, end_us: int) -> None:
+        """Update the plan's next ETA, and where and when it ends. ``end`` is None if the courier has no plan."""
         self.plans.pop(number, None)
+        self.nominal_ends_us.pop(number, None)
+        self.next_us[number] = next_us
         self.end_us[number] = end_us
         if end is not None:
             self.end_latitude[number], self.end_longitude[number] = end

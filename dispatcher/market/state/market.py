@@ -181,6 +181,7 @@ class MarketState:
         roads = self.roads if self.roads_digest or self.policy.travel.HasField("roads") else None
         self.travel = build_travel_model(self.policy, self.time_zone, roads)
         self.vehicles = Vehicles(self.policy.travel, self.travel)
+        self.columns.nominal_ends_us.clear()
 
     def enforce(self, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
         """Put a policy into force, with the rules of its time zone."""

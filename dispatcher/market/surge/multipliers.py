@@ -22,7 +22,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.travel.disclosure import scatter_e7, without_offers
-from dispatcher.market.travel.plans import compute_nominal_ends_us
+from dispatcher.market.travel.plans import find_ending_by
 from dispatcher.market.travel.vehicles import filter_by_capacity
 from dispatcher.pricing.prices import DEMAND, Surge
 from dispatcher.pricing.surge import KINDS, NO_SURGE_PERCENT, Kind, tick
@@ -180,7 +180,7 @@ def _find_supply(
     is_free[_find_occupied_couriers(state, unbacked_ids)] = True
 
     horizon_us = now_us + duration_us(policy.supply_horizon)
-    is_free_soon = (columns.en_route > 0) & (compute_nominal_ends_us(state, now_us) <= horizon_us) & ~is_free
+    is_free_soon = find_ending_by(state, horizon_us, now_us) & ~is_free
     latitude[is_free_soon], longitude[is_free_soon] = columns.ends_e7(is_free_soon)
 
     numbers = quarantined.filter_present((is_free | is_free_soon).nonzero()[0])

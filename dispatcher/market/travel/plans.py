@@ -14,8 +14,8 @@ from dispatcher.market.job_model.promises import ride_limit_us, stop_limits_us
 from dispatcher.market.job_model.schedule import compute_legs_us, merge_pickups, schedule
 from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, StopKey, get_stop
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.travel.speeds import get_nominal_pace, get_pace, get_traffic_factor, get_travel_model
-from geo.units import Floats, Ints, Point
+from dispatcher.market.travel.speeds import get_nominal_pace, get_pace, get_traffic_factors, get_travel_model
+from geo.units import Bools, Floats, Point
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from matching.loads import LOAD_FIELDS, Amounts
@@ -112,20 +112,19 @@ def left_us(state: MarketState, stop: job_pb.PlanStop) -> int:
     return timestamp_us(stop.expected_time) + state.visit(stop).stay_us
 
 
-def find_overdue_stop(state: MarketState, courier: courier_pb.Courier, by_us: int) -> job_pb.PlanStop | None:
-    """Return the next stop that needs a report, if the courier should have left it by ``by_us`` (market time)."""
-    plan = courier.plan
-    if not plan or courier.state == courier_pb.COURIER_STATE_OFFLINE:
-        return None
+def find_overdue_stops(state: MarketState, by_us: int) -> dict[int, job_pb.PlanStop]:
+    """Return, by courier number, each next stop that needs a report and should have been left by ``by_us``."""
+    columns = state.columns
+    overdue = {}
+    for number in np.flatnonzero((columns.jobs > 0) & (columns.next_us <= by_us)).tolist():
+        plan = state.couriers[columns.ids[number]].plan
+        if not plan:
+            continue
 
-    # Fast path: most couriers are on time, and comparing whole seconds is enough to skip them.
-    stop = plan[0]
-    if stop.expected_time.seconds > by_us // SECOND:
-        return None
-
-    if not arrived_us(state, stop):
-        stop = plan[count_optional_stops(state, plan)]
-    return stop if left_us(state, stop) <= by_us else None
+        stop = plan[0] if arrived_us(state, plan[0]) else plan[count_optional_stops(state, plan)]
+        if left_us(state, stop) <= by_us:
+            overdue[number] = stop
+    return overdue
 
 
 def get_plan_rows(state: MarketState, number: int) -> Floats:
@@ -180,29 +179,38 @@ def _build_rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
     return rows
 
 
-def compute_nominal_ends_us(state: MarketState, now_us: int) -> Ints:
-    """Return when each plan would end without the traffic factor, by courier number, in market time."""
-    ends_us = state.columns.end_us.copy()
-    if not state.learned.traffic:
-        return ends_us
+def find_ending_by(state: MarketState, by_us: int, now_us: int) -> Bools:
+    """Return, by courier number, who is en route on a plan that would end by ``by_us`` without the traffic factor."""
+    columns = state.columns
+    is_en_route = columns.en_route > 0
+    ends_by: Bools = is_en_route & (columns.end_us <= by_us)
 
-    for number in state.columns.en_route_numbers().tolist():
-        courier_id = state.columns.ids[number]
-        plan = state.couriers[courier_id].plan
-        if not plan or get_traffic_factor(state, courier_id, now_us) == 1:
-            continue
+    cache = columns.nominal_ends_us
+    slowed = np.flatnonzero(is_en_route & ~ends_by)
+    slowed = slowed[get_traffic_factors(state, slowed, now_us) != 1].tolist()
+    for number in set(slowed).difference(cache):
+        cache[number] = _compute_nominal_end_us(state, columns.ids[number])
 
-        clock = state.clocks[courier_id]
-        visits = list(map(state.visit, plan))
-        pace = get_nominal_pace(state, courier_id, clock.leg_start_us)
-        legs_us = compute_legs_us(get_travel_model(state, courier_id), clock.position, visits, clock.leg_start_us, pace)
-        *_, last = schedule(visits, legs_us, clock.leg_start_us)
-        ends_us[number] = min(last.left_us, ends_us.item(number))
-    return ends_us
+    ends_by[slowed] = np.fromiter(map(cache.__getitem__, slowed), np.float64) <= by_us
+    return ends_by
 
 
-def get_plan_end(state: MarketState, courier: courier_pb.Courier) -> tuple[Point, int]:
-    """Return where and when (market time) a plan ends. The plan must not be empty."""
+def _compute_nominal_end_us(state: MarketState, courier_id: str) -> int:
+    clock = state.clocks[courier_id]
+    visits = list(map(state.visit, state.couriers[courier_id].plan))
+    pace = get_nominal_pace(state, courier_id, clock.leg_start_us)
+    legs_us = compute_legs_us(get_travel_model(state, courier_id), clock.position, visits, clock.leg_start_us, pace)
+    *_, last = schedule(visits, legs_us, clock.leg_start_us)
+    return last.left_us
+
+
+def write_plan_columns(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
+    """Copy the next ETA and the end of a courier's plan to the columns."""
+    if not courier.plan:
+        state.columns.set_plan(number, 0, None, 0)
+        return
+
     last_stop = courier.plan[-1]
     visit = state.visit(last_stop)
-    return visit.point, timestamp_us(last_stop.expected_time) + visit.stay_us
+    end_us = timestamp_us(last_stop.expected_time) + visit.stay_us
+    state.columns.set_plan(number, courier.plan[0].expected_time.seconds * SECOND, visit.point, end_us)

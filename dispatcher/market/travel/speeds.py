@@ -93,8 +93,13 @@ def get_paces(state: MarketState, numbers: Ints, at_us: int) -> Floats:
 
     uses_stated = (stated_mps > 0) & (vehicles.trust_stated_speeds | (stated_mps < speed_mps))
     paces: Floats = model_mps / np.where(uses_stated, stated_mps, speed_mps)
+    return paces * get_traffic_factors(state, numbers, at_us)
 
+
+def get_traffic_factors(state: MarketState, numbers: Ints, at_us: int) -> Floats:
+    """Return ``get_traffic_factor`` for the couriers with these numbers, shape (n,)."""
+    factors = np.ones(numbers.size)
     if state.policy.travel.learn_traffic:
         for vehicle_type, traffic in state.learned.traffic.items():
-            paces[vehicle_bits == vehicle_mask([vehicle_type])] *= traffic.get_factor(at_us)
-    return paces
+            factors[state.columns.vehicle[numbers] == vehicle_mask([vehicle_type])] = traffic.get_factor(at_us)
+    return factors

@@ -28,11 +28,6 @@ class EndedWeek:
     totals: dict[str, Totals]
 
 
-def count_all_time(records: Records, now_us: int) -> None:
-    """Count the time and the distances of all couriers up to ``now_us``."""
-    count_couriers_time(records, records.couriers, now_us)
-
-
 def count_couriers_time(records: Records, courier_ids: Iterable[str], now_us: int) -> None:
     """Count the time and the distances of some couriers up to ``now_us``."""
     records.distances.update()
@@ -65,7 +60,7 @@ def assign_to_window(event: events_pb.Event, kind: str, records: Records) -> boo
 
 def end_week(records: Records) -> EndedWeek:
     """Return the week that ended at ``week_end_us``, and begin the next one for every courier."""
-    count_all_time(records, records.week_end_us)
+    count_couriers_time(records, records.couriers, records.week_end_us)
 
     totals = {}
     for courier_id, courier in records.couriers.items():

@@ -10,7 +10,7 @@ from typing import Any
 
 from dispatcher.core.times import duration_us, occurred_us, timestamp_us
 from dispatcher.measures.recording import jobs
-from dispatcher.measures.recording.calendar import count_all_time, find_week
+from dispatcher.measures.recording.calendar import count_couriers_time, find_week
 from dispatcher.measures.recording.steps import catch_up_courier, end_shift, set_break, settle, settle_time
 from dispatcher.measures.records.couriers import WAITING, CourierRecord, Totals
 from dispatcher.measures.records.distance_tracker import BUSY
@@ -171,7 +171,7 @@ def record_policy_set(body: events_pb.PolicySet, records: Records) -> None:
         return
 
     if records.policy.version:
-        count_all_time(records, records.now_us)
+        count_couriers_time(records, records.couriers, records.now_us)
         for courier in records.couriers.values():
             courier.under_last_policy = courier.totals_since(courier.at_policy_start)
             courier.at_policy_start = courier.totals()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Iterator
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import TypeVar
 
@@ -58,6 +58,7 @@ class Clients:
         self.calls: set[asyncio.Task[None]] = set()
         # Clients who wait for a courier, and cancel their job if none comes in time.
         self._give_up_tasks: set[asyncio.Task[None]] = set()
+        self._watches: set[asyncio.Task[None]] = set()
         self._settling = False
         # By job id: the requests that are placed and not completed.
         self._requests: dict[str, Request] = {}
@@ -98,7 +99,7 @@ class Clients:
         if self.calls:
             _, pending = await asyncio.wait(self.calls, timeout=limit_s)
             self._run.acks.without_response += len(pending)
-        await end_tasks(self.calls | self._give_up_tasks)
+        await end_tasks(self.calls | self._give_up_tasks | self._watches)
 
     async def _place(self, request: Request) -> None:
         acks = self._run.acks
@@ -118,9 +119,20 @@ class Clients:
 
         acks.placed[job.job_id] = (request.client_id, f"place-{reference}")
         self._requests[job.job_id] = request
+        if self._run.riders_watch:
+            start_task(self._watch(request.client_id, job.job_id), self._watches)
+
         give_up_us = self._run.population.draw_give_up_us(request.number, job)
         if give_up_us is not None and not self._settling:
             start_task(self._give_up(request.client_id, job.job_id, reference, give_up_us), self._give_up_tasks)
+
+    async def _watch(self, client_id: str, job_id: str) -> None:
+        """Follow a job until it ends, and record the time to its first state."""
+        with suppress(CallError):  # each failed attempt has been counted
+            async with aclosing(self._people.rider(client_id).watch(job_id)) as updates:
+                await self._time_call("WatchJob", anext(updates))
+                async for _ in updates:
+                    pass
 
     def _build_spec(self, request: Request, reference: str) -> job_pb.JobSpec:
         """Return the order of a request, with its times on the market's clock."""
@@ -145,7 +157,7 @@ class Clients:
         spec = self._build_spec(request, reference)
 
         quote = None
-        if self._run.get_usual_fare or request.number % QUOTE_EVERY == 0:
+        if self._run.get_usual_fare or self._run.riders_watch or request.number % QUOTE_EVERY == 0:
             quote = await self._time_call("QuoteJob", rider.quote(spec, request_id=f"quote-{reference}"), due_s)
             if not await self._will_order(request, quote):
                 return None

@@ -7,14 +7,13 @@ import time
 from dataclasses import dataclass, field
 from typing import Any
 
-import grpc
-
 from dispatcher.core.roles import Role
-from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
+from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.market.job_model.lifecycle import HELD
 from dispatcher.market.job_model.stops import LAST, PICKUP, get_order_fields, get_stop, to_point, to_stop_key
 from gig.client import CallError, Server
 from gig.client.connection import Connection
+from gig.client.courier_session import PositionBatch
 from gig.client.courier_stream import CourierStream
 from gig.client.errors import parse_error_status
 from gig.client.messages import new_request_id
@@ -113,6 +112,8 @@ class CourierApp:
         self._stream = CourierStream(self._connection, shift.courier_id, self, Outbox(), run.clock.unix_s)
         self._record = StreamRecord(run, shift.courier_id)
         self._drive = Drive(shift.home, shift.home, 0.0, 0.0)
+        self._positions = PositionBatch()
+        self._uploaded_s = 0.0
         # The market second at which the courier last became free.
         self._free_s = shift.begins_s
         # The job at whose pickup the courier stands, with the job on board.
@@ -156,12 +157,15 @@ class CourierApp:
             return
 
         latitude, longitude = self._drive.position_at(now_s)
-        batch = courier_pb.LocationBatch(
-            latitudes=[latitude],
-            longitudes=[longitude],
-            start_time=timestamp(self._run.clock.to_unix_us(now_s)),
-        )
+        self._positions.add(latitude, longitude, self._run.clock.to_unix_us(now_s) / SECOND, 0.0)
         self._run.tally.positions += 1
+        if time.monotonic() >= self._uploaded_s + self._stream.upload_interval_s:
+            self._upload_positions()
+
+    def _upload_positions(self) -> None:
+        batch = self._positions.to_message()
+        self._positions = PositionBatch()
+        self._uploaded_s = time.monotonic()
         self._send(locations=batch)
 
     def _ends_shift(self, now_s: float) -> bool:
@@ -225,6 +229,9 @@ class CourierApp:
 
     def _send(self, due_s: float | None = None, **content: Any) -> None:
         """Send a message. ``due_s``: the market second at which it was due."""
+        if self._positions:  # held back for an overloaded server, which needs them to verify a report
+            self._upload_positions()
+
         message = courier_pb.ConnectRequest(**content)
         self._stream.send(message)
         if not message.HasField("locations"):
@@ -297,8 +304,6 @@ class CourierApp:
         elif notice.HasField("contest_by_time"):  # Only decisions about an account can be contested here.
             self._run.on_standing_decision(notice.decision_id, self._shift.courier_id)
             start_task(self._try_again(), self._tasks)
-        elif not notice.decision_id:
-            self._online = False
 
     async def _follow_nudge(self, nudge: courier_pb.Nudge) -> None:
         """Drive to an area with surge, unless there is something else to do."""
@@ -472,8 +477,8 @@ class StreamRecord:
         if self._run.timing is not None and sent is not None:
             self._run.timing.record_failure(sent[0], error.code.name)
 
-        is_after_shift = message.HasField("locations") and error.code is grpc.StatusCode.FAILED_PRECONDITION
-        if is_after_shift or error.reason in RACE_REASONS:
+        needs_shift = message.WhichOneof("message") in ("locations", "go_offline")
+        if (needs_shift and error.reason == "COURIER_OFFLINE") or error.reason in RACE_REASONS:
             return  # A normal race: the offer, job or shift ended while the message was in flight.
         if error.reason == "ACCOUNT_RESTRICTED":
             return  # The run's reviewers restrict accounts, and their couriers try again on purpose.

@@ -64,6 +64,7 @@ class RunContext:
         before_request: Awaited with a client's id before each of their requests for a job.
         skills: Every courier has them, and every job requires them.
         cancels_assigned: Clients who give up cancel even if a courier is en route, so that their calls race.
+        riders_watch: Every client requests a quote before ordering, and watches their job until it ends.
         feedback_refused: Refused ratings, tips and contests, counted by error message.
     """
 
@@ -80,6 +81,7 @@ class RunContext:
     before_request: Callable[[str], Awaitable[None]] = _ignore_request
     skills: tuple[str, ...] = ()
     cancels_assigned: bool = False
+    riders_watch: bool = False
     acks: AckLog = field(default_factory=AckLog)
     tally: CourierTally = field(default_factory=CourierTally)
     feedback_refused: Counter[str] = field(default_factory=Counter)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import sys
 from collections.abc import Sequence
@@ -33,8 +32,10 @@ from services.cli.output import print_table
 from services.cli.server.token import Key, load_issuer
 from services.cli.stored_log import verify_stored
 from services.edge.auth.issuing import Issuer, new_key
+from services.runtime.process import rare_collections
 from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings, resolve
+from services.runtime.tasks import run_process
 
 # --- The summary
 
@@ -48,6 +49,8 @@ COLUMNS = {
     "max_ms": "max",
     "late_p99_ms": "late p99",
 }
+# A load generator that sends its calls later than this distorts the latencies.
+MAX_GENERATOR_DELAY_MS = 50
 
 
 def _summarise_run(plan: LoadPlan, result: LoadResult, violations: list[str] | None) -> dict[str, Any]:
@@ -81,6 +84,7 @@ def _summarise_run(plan: LoadPlan, result: LoadResult, violations: list[str] | N
         "doubled": states.pop("doubled", 0) + couriers.offers_doubled,
         "states": states,
         "methods": latencies.summary(),
+        "generator_late_p99_ms": latencies.get_generator_delay_ms(),
         "server": result.usage,
         "violations": violations,
         "histograms": latencies.encode_histograms(),
@@ -139,6 +143,12 @@ def _describe_summary(summary: dict[str, Any]) -> list[str]:
 
     if summary["server"]:
         sentences.append(describe_usage(summary["server"]))
+
+    if (late_ms := summary["generator_late_p99_ms"]) > MAX_GENERATOR_DELAY_MS:
+        sentences.append(
+            f"Warning: the load generator could not keep up, and sent calls up to {late_ms:.0f} ms late (p99). The"
+            " latencies include this delay. Give the generator a free CPU core, or reduce the load."
+        )
 
     if mapped_ids := summary["ids_mapped"]:
         sentences.append(
@@ -215,8 +225,8 @@ RushHour = Annotated[
         min=1,
         max=20_000,
         metavar="COURIERS",
-        help="Measure the server under a synthetic load of three rides per courier per hour instead of a trace. Runs "
-        "until it reaches a steady state, or for --seconds.",
+        help="Measure the server under a synthetic load of three rides per courier per hour instead of a trace. Each "
+        "rider requests a quote and watches their ride. Runs until it reaches a steady state, or for --seconds.",
     ),
 ]
 Target = Annotated[
@@ -315,6 +325,7 @@ def load(
             position_every_s=POSITION_EVERY_S,
             limit_s=seconds,
             extra_couriers=extra_couriers,
+            riders_watch=bool(rush_hour),
         )
 
         has_log_flag = "flag" in (settings.origin("database_url"), settings.origin("data_dir"))
@@ -358,9 +369,11 @@ def _run(
     Exits with code 1 if the server does not start or cannot be reached.
     """
     try:
-        if plan.target:
-            return asyncio.run(_run_on_target(plan, log_settings))
-        return asyncio.run(_run_on_new_server(plan, policy, is_rush_hour=is_rush_hour))
+        # The generator's own collection pauses would be measured as the server's latency.
+        with rare_collections():
+            if plan.target:
+                return run_process(_run_on_target(plan, log_settings))
+            return run_process(_run_on_new_server(plan, policy, is_rush_hour=is_rush_hour))
     except CallError as error:
         fail(f"{plan.target}: {error.code.name}: {error}; does a server run there?", FAILED)
     except ServerFailed as error:

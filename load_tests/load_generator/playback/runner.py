@@ -114,6 +114,13 @@ class Latencies:
         """Return counts and percentiles in milliseconds by method."""
         return {name: _summarise_method(tally) for name, tally in sorted(self.methods.items())}
 
+    def get_generator_delay_ms(self) -> float:
+        """Return the p99 of the generator's own delay in sending calls, over all methods."""
+        delays = _new_histogram()
+        for tally in self.methods.values():
+            delays.add(tally.late)
+        return float(delays.get_value_at_percentile(99.0) / 1000)
+
     def encode_histograms(self) -> dict[str, str]:
         """Return each histogram in the compressed format of HdrHistogram, which its tools can read and merge."""
         return {name: tally.latency.encode().decode() for name, tally in sorted(self.methods.items())}
@@ -179,6 +186,7 @@ class LoadPlan:
         position_every_s: Wall-clock seconds between a courier's positions.
         limit_s: Wall-clock seconds after which no more jobs are placed; None for the whole trace.
         extra_couriers: Couriers besides those of the trace, who stay online until the end.
+        riders_watch: Whether every client requests a quote and watches their job, as a rider app does.
     """
 
     target: str
@@ -190,6 +198,7 @@ class LoadPlan:
     position_every_s: float
     limit_s: float | None = None
     extra_couriers: int = 0
+    riders_watch: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -306,6 +315,7 @@ def prepare_run(plan: LoadPlan, load: LoadScenario, latencies: Latencies) -> Run
         start_us=day.start_us,
         get_usual_fare=partial(BaselinePrices(day, behaviour.usual).amount, FARE) if behaviour.clients.demand else None,
         timing=latencies,
+        riders_watch=plan.riders_watch,
     )
 
 

@@ -22,7 +22,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from load_tests.load_generator.processes.server import ServerProcess, list_process_tree
 from load_tests.traces.reading import Trace, read_trace
-from services.runtime.metrics import LATENCY_BUCKETS_S
+from services.runtime.event_loop import LATENCY_BUCKETS_S
 
 # --- The trace
 
@@ -73,7 +73,7 @@ def build_rush_hour(couriers: int, seed: int, min_length_s: float = 0.0) -> Trac
 # --- The server
 
 # Market seconds between two scrapes. The scrapes are part of the load, as those of Prometheus would be.
-SCRAPE_EVERY_S = 30
+SCRAPE_EVERY_S = 15
 # The market is steady once, over this many market seconds, the ended jobs are this share of the placed ones.
 WINDOW_S = 300
 STEADY_SHARE = 0.95

@@ -4,22 +4,28 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import asynccontextmanager, suppress
 from time import monotonic
 from typing import Literal
 
+import nats.errors
 from google.protobuf.timestamp_pb2 import Timestamp
 from nats.aio.client import Client
 from nats.aio.msg import Msg
 
 from gig.v1 import bus_pb2 as bus_pb
 from services.cluster.bus import subjects
+from services.runtime.garbage import around_full_collection
+from services.runtime.nats import flush_all
 from services.runtime.tasks import wait_for
 
 # Wall seconds between two heartbeats.
 HEARTBEAT_INTERVAL_S = 0.5
 # Wall seconds of silence after which a process counts as lost. A busy process can be late.
 SILENCE_S = 3.0
+# The same for a process that has announced a full garbage collection.
+COLLECTION_SILENCE_S = 20.0
 # Wall seconds for which the list of processes keeps a lost one, so that monitoring notices the loss.
 LOST_FOR_S = 600.0
 
@@ -93,10 +99,28 @@ class Heartbeat:
 
     async def run(self) -> None:
         """Send heartbeats until cancelled."""
-        while True:
-            self._changed.clear()
-            await self._publish()
-            await wait_for(self._changed, HEARTBEAT_INTERVAL_S)
+        around_full_collection.append(self._announce_collection)
+        try:
+            while True:
+                self._changed.clear()
+                await self._publish()
+                await wait_for(self._changed, HEARTBEAT_INTERVAL_S)
+        finally:
+            around_full_collection.remove(self._announce_collection)
+
+    @asynccontextmanager
+    async def _announce_collection(self) -> AsyncIterator[None]:
+        """Tell the other processes not to treat this one as lost while the block pauses it."""
+        self.presence.is_collecting = True
+        try:
+            with suppress(nats.errors.Error, OSError, TimeoutError):  # without the bus, nobody would hear of it
+                async with asyncio.timeout(SILENCE_S):
+                    await self._publish()
+                    await flush_all(self._connection)
+            yield
+        finally:
+            self.presence.is_collecting = False
+            self.announce()
 
     async def end(self) -> None:
         """Announce that this process is shutting down cleanly, so that it does not count as lost."""
@@ -153,7 +177,8 @@ class Peers:
         self._checked_s = now_s
 
         for process_id, (presence, heard_s) in list(self._heard.items()):
-            if heard_s + busy_s < now_s - self._silence_s:
+            silence_s = COLLECTION_SILENCE_S if presence.is_collecting else self._silence_s
+            if heard_s + busy_s < now_s - silence_s:
                 del self._heard[process_id]
                 yield presence
             elif busy_s:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from time import monotonic
 from typing import Any
 
 import grpc
@@ -67,7 +68,9 @@ class StreamOutbox:
         self._awaited_number = 0
         # The last acknowledgement sent, which a quiet stream repeats as its heartbeat.
         self._acked_number = 0
+        self._is_slowed = False
         self._heartbeat: asyncio.TimerHandle | None = None
+        self._sent_s = 0.0
 
     def note_request(self, request: courier_pb.ConnectRequest) -> None:
         """Record whether the app waits for the acknowledgement of a message."""
@@ -77,7 +80,10 @@ class StreamOutbox:
 
     def send(self, message: courier_pb.ConnectResponse) -> None:
         if message.HasField("ack"):
-            if self.skips_acks and not self._awaited_number:
+            # An app that is slowed down gets every acknowledgement, including the one that lifts the interval.
+            was_slowed = self._is_slowed
+            self._is_slowed = message.ack.HasField("upload_interval")
+            if self.skips_acks and not (self._awaited_number or self._is_slowed or was_slowed):
                 return
             if message.ack.number >= self._awaited_number:
                 self._awaited_number = 0
@@ -103,7 +109,8 @@ class StreamOutbox:
     async def finish_message(self) -> None:
         """Give a slow app a chance to read the message in progress: gRPC sends a status only after it."""
         self.ended = True
-        self._cancel_heartbeat()
+        if self._heartbeat is not None:
+            self._heartbeat.cancel()
         if self._writer_task is not None:
             await asyncio.wait({self._writer_task}, timeout=SLOW_READER_GRACE_S)
 
@@ -119,15 +126,19 @@ class StreamOutbox:
         if self._writer_task is None:
             self._writer_task = asyncio.create_task(self._write_queue())
 
-        self._cancel_heartbeat()
-        self._heartbeat = asyncio.get_running_loop().call_later(HEARTBEAT_S, self._send_heartbeat)
+        self._sent_s = monotonic()
+        if self._heartbeat is None:
+            self._schedule_heartbeat()
 
-    def _send_heartbeat(self) -> None:
-        self._put(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=self._acked_number)))
+    def _schedule_heartbeat(self) -> None:
+        left_s = self._sent_s + HEARTBEAT_S - monotonic()
+        self._heartbeat = asyncio.get_running_loop().call_later(left_s, self._send_heartbeat_if_quiet, self._sent_s)
 
-    def _cancel_heartbeat(self) -> None:
-        if self._heartbeat is not None:
-            self._heartbeat.cancel()
+    def _send_heartbeat_if_quiet(self, sent_s: float) -> None:
+        if sent_s == self._sent_s:
+            self._put(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=self._acked_number)))
+        if not self.ended:
+            self._schedule_heartbeat()
 
     async def _write_queue(self) -> None:
         """Send the messages that wait, one after another."""

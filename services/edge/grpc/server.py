@@ -61,6 +61,7 @@ class RpcOptions:
         connections: How many connections may be open.
         credentials: None serves without TLS.
         token_required: Which of health and reflection require a token, like every method of the contract.
+        probe_address: A private socket to listen on as well, for QueueProbe.
     """
 
     address: str
@@ -68,6 +69,7 @@ class RpcOptions:
     connections: int
     credentials: grpc.ServerCredentials | None = None
     token_required: frozenset[str] = frozenset()
+    probe_address: str = ""
 
 
 class RpcServer:
@@ -94,6 +96,9 @@ class RpcServer:
         self._health.add_to(self._server)
         self._names = ["", *names]
         standard_services.BoundedReflection([*names, health.SERVICE_NAME], calls).add_to(self._server)
+
+        if options.probe_address:
+            self._server.add_insecure_port(options.probe_address)
 
         try:
             if options.credentials is None:

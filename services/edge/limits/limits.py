@@ -9,17 +9,18 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, contextmanager
 from dataclasses import dataclass
+from time import monotonic
 from typing import Self
 
 from prometheus_client import CollectorRegistry
 from prometheus_client import Counter as CounterMetric
-from throttled import MemoryStore, RateLimiterType, Throttled, per_sec
 
 from dispatcher.core.errors import Exhausted
 from services.calls.caller import Caller
 from services.calls.contract import MAX_BATCH
 from services.calls.methods import Method
 from services.edge.limits.bulkheads import RETRY_S, WIDTHS, Bulkhead, Slot
+from services.runtime.token_buckets import make_buckets, take_tokens
 
 # --- Calls in progress
 
@@ -141,12 +142,13 @@ class SlowRefusals:
 
 # --- All limits of an edge
 
-# The largest number of token buckets. The least recently used ones are dropped first; they are full again by then.
-MAX_BUCKETS = 200_000
 # The size of a burst, in seconds of the rate.
 CALL_BURST_S = 5
 POSITION_BURST_S = 60
 CAPACITY_BURST_S = 0.25
+# After calls have queued, quotes are limited to this share of the capacity for this many wall seconds.
+SHED_SHARE = 0.05
+SHED_S = 30.0
 # Values of the label ``limit`` of the metric ``gig_refused_total``.
 LIMIT_NAMES = (
     "calls",
@@ -194,12 +196,14 @@ class Limits:
         self.quotas = quotas
         self.slow_refusals = SlowRefusals()
 
-        self._calls = _make_buckets(quotas.calls_per_second, CALL_BURST_S)
+        self._calls = make_buckets(quotas.calls_per_second, CALL_BURST_S)
         # The largest batch always fits.
         position_burst_s = max(POSITION_BURST_S, MAX_BATCH / quotas.pings_per_second)
-        self._positions = _make_buckets(quotas.pings_per_second, position_burst_s)
-        self._addresses = _make_buckets(REQUESTS_PER_SECOND, CALL_BURST_S)
-        self._capacity = _make_buckets(quotas.capacity, CAPACITY_BURST_S)
+        self._positions = make_buckets(quotas.pings_per_second, position_burst_s)
+        self._addresses = make_buckets(REQUESTS_PER_SECOND, CALL_BURST_S)
+        self._capacity = make_buckets(quotas.capacity, CAPACITY_BURST_S)
+        self._estimates = make_buckets(math.ceil(quotas.capacity * SHED_SHARE), 1.0)
+        self._shed_until_s = -math.inf
 
         # Two counters, keyed by the option ``finishes_work``.
         self._in_flight = {
@@ -221,7 +225,7 @@ class Limits:
         if not cost:
             return
 
-        retry_s = _take_tokens(self._calls, caller.principal, self._cap_cost(cost))
+        retry_s = take_tokens(self._calls, caller.principal, self._cap_cost(cost))
         if retry_s:
             text = f"more than {self.quotas.calls_per_second} calls a second: wait before the next one"
             raise self._refuse("calls", "TOO_MANY_CALLS", text, retry_s)
@@ -231,14 +235,14 @@ class Limits:
 
         If the caller has too few calls left, charge nothing and return the seconds until there are enough.
         """
-        wait_s = _take_tokens(self._calls, caller.principal, self._cap_cost(cost))
+        wait_s = take_tokens(self._calls, caller.principal, self._cap_cost(cost))
         if wait_s:
             self.count_refused("messages")
         return wait_s
 
     def charge_request(self, address: str, cost: int = 1) -> None:
         """Charge a request without a token. Raises Exhausted if its address sends too many."""
-        retry_s = _take_tokens(self._addresses, address, cost)
+        retry_s = take_tokens(self._addresses, address, cost)
         if retry_s:
             text = f"more than {REQUESTS_PER_SECOND} requests a second without a token: wait, or sign in"
             raise self._refuse("requests", "TOO_MANY_CALLS", text, retry_s)
@@ -251,9 +255,15 @@ class Limits:
         """Return whether the next call of this caller would exceed the caller's own limit. Charges nothing."""
         return bool(self._calls.peek(caller.principal).remaining < 1)
 
-    def beyond_capacity(self) -> bool:
+    def begin_shedding(self) -> None:
+        """Limit the methods with the option ``is_shed_first`` for a while, because calls are queueing."""
+        self._shed_until_s = monotonic() + SHED_S
+
+    def beyond_capacity(self, method: Method) -> bool:
         """Charge a call to the capacity of the server; return whether the capacity is used up."""
-        if not _take_tokens(self._capacity, "all", 1):
+        is_limited = method.serving.is_shed_first and monotonic() < self._shed_until_s
+        is_shed = is_limited and take_tokens(self._estimates, "all", 1)
+        if not is_shed and not take_tokens(self._capacity, "all", 1):
             return False
         self.count_refused("capacity")
         return True
@@ -263,7 +273,7 @@ class Limits:
 
         Raises Exhausted if the courier sends too many; none of the batch may be used then.
         """
-        retry_s = _take_tokens(self._positions, courier_id, max(count, 1))
+        retry_s = take_tokens(self._positions, courier_id, max(count, 1))
         if retry_s:
             text = f"more than {self.quotas.pings_per_second} positions a second: send fewer"
             raise self._refuse("pings", "TOO_MANY_PINGS", text, retry_s)
@@ -291,26 +301,6 @@ class Limits:
     def _refuse(self, limit: str, reason: str, text: str, retry_s: float) -> Exhausted:
         self.count_refused(limit)
         return Exhausted(reason, text, retry_s)
-
-
-def _make_buckets(rate: int, burst_s: float) -> Throttled:
-    """Return token buckets. The generic cell rate algorithm (ITU-T I.371) stores one number for each bucket.
-
-    Args:
-        rate: Tokens per second.
-        burst_s: The size of a bucket, in seconds of the rate.
-    """
-    store = MemoryStore(options={"MAX_SIZE": MAX_BUCKETS})
-    quota = per_sec(rate, burst=max(int(rate * burst_s), 1))
-    return Throttled(using=RateLimiterType.GCRA.value, quota=quota, store=store)
-
-
-def _take_tokens(buckets: Throttled, name: str, cost: int) -> float:
-    """Take ``cost`` tokens and return 0, or take none and return the seconds until the bucket has enough."""
-    outcome = buckets.limit(name, cost=cost)
-    if not outcome.limited:
-        return 0.0
-    return math.ceil(outcome.state.retry_after * 1000) / 1000  # rounded up to a millisecond
 
 
 # --- Refusals beyond the capacity

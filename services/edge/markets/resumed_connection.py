@@ -29,10 +29,16 @@ SentMessage = courier_pb.ConnectRequest | courier_pb.Refusal
 
 
 class ResumedConnection:
-    """A proxy that acts as the CourierConnection towards the edge, and as the Outbox towards the worker."""
+    """A proxy that acts as the CourierConnection towards the edge, and as the Outbox towards the worker.
 
-    def __init__(self, bus: Bus, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> None:
+    ``resuming`` limits how many streams of the market are being resumed at once.
+    """
+
+    def __init__(
+        self, bus: Bus, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox, resuming: asyncio.Semaphore
+    ) -> None:
         self._bus = bus
+        self._resuming = resuming
         self._market_id = market_id
         self._call = call
         self._outbox = outbox
@@ -116,12 +122,16 @@ class ResumedConnection:
             await self._bus.wait_for_worker(self._market_id, retry_s)
             retry_s = min(2 * retry_s, MAX_RETRY_S)
 
-            self._lost = False
             try:
-                self._connection = self._bus.connect(self._market_id, self._build_next_hello(), self)
-                await self._connection.welcome()
+                async with self._resuming:
+                    self._lost = False
+                    self._connection = self._bus.connect(self._market_id, self._build_next_hello(), self)
+                    await self._connection.welcome()
             except NotServed:
                 continue
+            except DispatchError as error:
+                self._outbox.end(error)
+                return
 
             if not self._lost:
                 self._resume_task = None

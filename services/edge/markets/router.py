@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import aclosing, nullcontext, suppress
 from time import monotonic
@@ -31,6 +31,8 @@ FIRST_RETRY_S = 0.05
 MAX_RETRY_S = 0.5
 # The most calls that may wait for the worker of one market. They do not count towards the limit of calls in progress.
 MAX_WAITING_CALLS = 1_000
+# How many streams of one market are resumed at once after a failover, so that orders do not queue behind all of them.
+MAX_RESUMING = 32
 
 
 class Router:
@@ -40,6 +42,7 @@ class Router:
         self._bus = bus
         # Calls with one response that wait for a worker, by market.
         self._waiting_calls: Counter[str] = Counter()
+        self._resuming = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(MAX_RESUMING))
         self.metrics = RoutingMetrics(self.get_availability)
 
     async def respond(self, call: Call[Any]) -> bytes:
@@ -71,12 +74,16 @@ class Router:
             try:
                 market_id = market_id or self._route(call)
                 async with aclosing(self._bus.stream(market_id, call)) as responses:
-                    async for response in responses:
+                    async with nullcontext() if last_response is None else self._resuming[market_id]:
+                        response = await anext(responses, None)
+
+                    while response is not None:
                         if response != last_response:  # the next worker begins with the present state
                             yield response
                         last_response = response
                         lost_s = None
                         retry_s = FIRST_RETRY_S
+                        response = await anext(responses, None)
                 return
             except NotServed:
                 if lost_s is None:
@@ -93,7 +100,8 @@ class Router:
 
         Raises NotServed while the market is not known. The app then connects again.
         """
-        return ResumedConnection(self._bus, self._route(call), call, outbox)
+        market_id = self._route(call)
+        return ResumedConnection(self._bus, market_id, call, outbox, self._resuming[market_id])
 
     def market_ids(self, viewer: Caller | None = None) -> list[str]:
         """Return the ids of the markets that a viewer may see, sorted; all without a viewer. Raises NotAllowed."""

@@ -188,14 +188,17 @@ groups:
           summary: "{{ $labels.market }}: database writes are slow"
           description: "The apps are slow, or recent jobs are missing from statements. Check the load on the database and its disk."
           runbook_url: "{{ $externalLabels.page }}/runbook#LogAppendsSlow"
-      - alert: EventLoopLags
-        expr: gig:event_loop_lag_seconds:p99_5m > 0.25
+      - alert: EventLoopSaturated
+        expr: >-
+          gig:event_loop_busy:ratio5m > 0.85
+          or gig:grpc_queue_seconds:p90_5m > 0.25
+          or gig:event_loop_lag_seconds:p99_5m > 0.25
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }}: p99 event loop lag is {{ $value | humanizeDuration }}"
-          description: "Responses are slow, and offers expire before couriers see them. The process is overloaded. Use a faster CPU or split the market."
-          runbook_url: "{{ $externalLabels.page }}/runbook#EventLoopLags"
+          summary: "{{ $labels.instance }} is overloaded, and requests are queueing"
+          description: "Responses are slow, and offers can expire before couriers see them. Check the event loop's utilisation and the queueing delay on the Server dashboard. Stop any excess traffic, use a faster CPU, or split the market."
+          runbook_url: "{{ $externalLabels.page }}/runbook#EventLoopSaturated"
       - alert: SolverFallsBack
         # At least two rounds, because the server replaces a crashed solver by itself.
         expr: increase(gig_solver_fallbacks_total[10m]) > 1.5

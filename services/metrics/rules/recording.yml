@@ -65,5 +65,9 @@ groups:
         expr: histogram_quantile(0.99, sum by (method, le) (rate(gig_grpc_call_seconds_bucket[5m])))
       - record: gig:log_append_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (market, le) (rate(gig_log_append_seconds_bucket[5m])))
+      - record: gig:event_loop_busy:ratio5m
+        expr: sum by (instance) (rate(gig_event_loop_busy_seconds_total[5m]))
+      - record: gig:grpc_queue_seconds:p90_5m
+        expr: histogram_quantile(0.9, sum by (instance, le) (rate(gig_grpc_queue_seconds_bucket[5m])))
       - record: gig:event_loop_lag_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(gig_event_loop_lag_seconds_bucket[5m])))

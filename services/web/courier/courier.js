@@ -511,7 +511,7 @@ function recordPosition() {
   if (!position || (recorded.position && time - recorded.time < (position === recorded.position ? AT_REST_S : TURN_S)))
     return;
   recorded = { position, time };
-  outbox.addPosition(position).finally(shift.sync);
+  outbox.addPosition(position).finally(() => outbox.isDue() && shift.sync());
 }
 
 let ticks = 0;
@@ -523,7 +523,7 @@ function tick() {
   if (device.isSimulated) shift.sync(); // the car and the clock move without a message on the stream
   if (++ticks % TURN_S) return;
   if (state.work && !link.isAway && openQuestion(state.work)) ring();
-  if (link.isAway || !link.hasStream || outbox.entries.length || (shift.isOnShift() && ticks % AT_REST_S === 0))
+  if (link.isAway || !link.hasStream || outbox.isDue() || (shift.isOnShift() && ticks % AT_REST_S === 0))
     shift.sync();
 }
 

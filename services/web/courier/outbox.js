@@ -34,6 +34,8 @@ export const stuck = new WeakMap();
 const sending = new Set();
 // How many positions leave in one request. It shrinks if a proxy refuses that many.
 let positionsAtOnce = BATCH;
+// An overloaded server asks the page to keep its positions until this time, by performance.now().
+let nextUploadTime = 0;
 let database;
 let courierId;
 let lastKey = 0;
@@ -137,6 +139,9 @@ export function addPosition({ latitude, longitude, accuracy }) {
   return keep(entries.at(-1));
 }
 
+/** Return whether there is a reason to send now. Reports never wait, and take the positions before them along. */
+export const isDue = () => entries.some(({ positions }) => !positions || performance.now() >= nextUploadTime);
+
 /** @returns {api.LocationBatch} */
 function batchOf(positions) {
   const start = Math.min(...positions.map(({ time }) => time));
@@ -193,7 +198,8 @@ async function deliver(entry) {
   if (entry.positions) {
     while (entry.positions.length) {
       const positions = entry.positions.slice(0, positionsAtOnce);
-      await call("ReportLocations", { locations: batchOf(positions) });
+      const { uploadInterval = "0s" } = await call("ReportLocations", { locations: batchOf(positions) });
+      nextUploadTime = performance.now() + 1000 * Number.parseFloat(uploadInterval);
       entry.positions.splice(0, positions.length);
     }
     await remove([entry]);

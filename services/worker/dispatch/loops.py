@@ -24,7 +24,7 @@ TICK_S = 0.05
 # The longest wait in wall seconds before the loop checks again whether a round is due. A new policy may have a shorter
 # batch window.
 CHECK_EVERY_S = 0.25
-# The wall seconds between two updates of the couriers that clients watch. A changed ETA can arrive this late.
+# The wall seconds between two passes over the jobs that clients watch. A changed ETA can arrive this late.
 WATCH_S = 2.0
 
 
@@ -140,6 +140,6 @@ class Dispatch:
 
             if self._runtime.accepting:
                 try:
-                    watches.update_couriers()
+                    await watches.update_couriers()
                 except Exception as error:  # a failed update must not end the loop
                     self._failures.report(Loop.WATCHES, error, "updating watched jobs")

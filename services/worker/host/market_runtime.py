@@ -15,6 +15,7 @@ from time import monotonic
 from typing import NamedTuple, TypeVar
 
 import asyncpg
+from google.protobuf.duration_pb2 import Duration
 
 from dispatcher.core.commands import Command, Kind, PastJob
 from dispatcher.core.errors import (
@@ -36,8 +37,10 @@ from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
+from services.ingest.backpressure import choose_upload_interval
 from services.ingest.positions import Positions
 from services.runtime.clock import MarketClock
+from services.runtime.event_loop import LoopMonitor
 from services.runtime.failures import BackOff, Failures, Loop
 from services.worker.host.applied_event import capture_event
 from services.worker.host.erasure import ErasureGuard
@@ -128,6 +131,7 @@ class MarketRuntime:
         activity: Activity,
         routes: Routes,
         pushes: Pushes,
+        loop: LoopMonitor,
     ) -> None:
         self.market_id = database.store.market_id
         self.database = database
@@ -143,6 +147,7 @@ class MarketRuntime:
         self._eraser = eraser
         self._failures = failures
         self._activity = activity
+        self._loop = loop
 
         self._wrong_codes = WrongCodes()
         self._past_job_lock = asyncio.Lock()
@@ -173,6 +178,12 @@ class MarketRuntime:
     def being_erased(self) -> set[str]:
         """Return the ids of the people whose erasure is in progress."""
         return self._eraser.people
+
+    def choose_upload_interval(self) -> Duration | None:
+        """Return how long an app should wait between location batches, or None unless the server is overloaded."""
+        memory = self._memory()
+        online = len(memory.measures.records.online)
+        return choose_upload_interval(self._loop.pressure, online, queries.policy(memory.market), self.clock.speed)
 
     def check_not_stopping(self) -> None:
         """Raise MarketUnavailable if no stream may begin, because the server stops."""

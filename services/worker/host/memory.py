@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
-from time import monotonic, thread_time
+from time import monotonic
 
 import asyncpg
 
@@ -16,10 +16,12 @@ from dispatcher.log.store import KnownEnd, LogStore
 from dispatcher.market import Market
 from dispatcher.market.engine.scheduler import Scheduler
 from dispatcher.measures import Measures, Reading
+from dispatcher.measures.reading import CourierSlice
 from gig.v1.oversight_service_pb2 import PolicyPreview
 from services.ingest.positions import LivePositions
 from services.runtime.clock import MarketClock
 from services.runtime.failures import Failures, Loop
+from services.runtime.steps import Steps
 from services.worker.host.log_writer import LogWriter
 from services.worker.host.projector import Projector
 
@@ -61,6 +63,8 @@ class Database:
 REUSE_S = 1.0
 # The largest share of the event loop's time for readings. A large market therefore reuses readings for longer.
 MAX_LOOP_SHARE = 0.01
+# The number of couriers to read in one step. Each takes about 15 µs.
+SLICE_SIZE = 250
 
 
 class Readings:
@@ -70,28 +74,52 @@ class Readings:
         self._memory = memory
         self._clock = clock
         self._failures = failures
+        self._lock = asyncio.Lock()
         self._latest: Reading | None = None
         self._reuse_until_s = 0.0
 
     def latest(self) -> Reading:
-        """Return the measures as of now, or as of the last durable event while later events are being written."""
-        memory = self._memory()
-        now_s = monotonic()
-        measures = memory.measures
-        if self._latest is not None and self._latest.measures is measures and now_s < self._reuse_until_s:
-            return self._latest
+        """Return the result of the last ``refresh``, or read all couriers at once if the market was reloaded since."""
+        measures = self._memory().measures
+        if self._latest is None or self._latest.measures is not measures:
+            self._latest = Reading(measures)
+        return self._latest
 
-        began_s = thread_time()
+    async def refresh(self) -> Reading:
+        """Return the measures as of now, or as of the last durable event while later events are being written."""
+        async with self._lock:
+            is_reloaded = self._latest is None or self._latest.measures is not self._memory().measures
+            if is_reloaded or monotonic() >= self._reuse_until_s:
+                steps = Steps()
+                self._latest = await self._read(steps)
+                self._reuse_until_s = monotonic() + max(REUSE_S, steps.cost_s / MAX_LOOP_SHARE)
+            return self.latest()
+
+    async def _read(self, steps: Steps) -> Reading:
+        measures = self._memory().measures
+        records = measures.records
+        self._advance([])
+        week_start_us = records.week_start_us
+
+        slices = []
+        async for courier_ids in steps.slices(records.couriers, SLICE_SIZE):
+            self._advance(courier_ids)
+            # The slices read so far are invalid after a reload, an erasure or the end of a week.
+            is_replaced = self._memory().measures is not measures or records.week_start_us != week_start_us
+            if is_replaced or not records.couriers.keys() >= set(courier_ids):
+                return await self._read(steps)
+            slices.append(CourierSlice(records, [records.couriers[courier_id] for courier_id in courier_ids]))
+
+        return Reading(measures, slices)
+
+    def _advance(self, courier_ids: list[str]) -> None:
+        memory = self._memory()
+        measures = memory.measures
         idle = not memory.pending and memory.market.sequence == measures.sequence
         try:
-            measures.advance_to(self._clock.now() if idle else measures.records.now_us)
+            measures.advance_to(self._clock.now() if idle else measures.records.now_us, courier_ids)
         except Exception as error:  # show the measures as they are, rather than none
             self._failures.report(Loop.MEASURES, error, "bringing the measures up to now")
-        self._latest = Reading(measures)
-
-        spent_s = thread_time() - began_s
-        self._reuse_until_s = now_s + max(REUSE_S, spent_s / MAX_LOOP_SHARE)
-        return self._latest
 
     def forget(self) -> None:
         """Drop the latest reading, because it may name a person who was erased."""

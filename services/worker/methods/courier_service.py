@@ -189,7 +189,9 @@ class CourierService:
             raise InvalidField(*refusals[0].fields[0])
         refused = [*refusals[0].positions(), *ignored] if refusals else ignored
         accepted = len(batch.latitudes) - sum(len(positions.indices) for positions in refused)
-        return courier_pb.ReportLocationsResponse(accepted=accepted, refused=refused)
+        return courier_pb.ReportLocationsResponse(
+            accepted=accepted, refused=refused, upload_interval=runtime.choose_upload_interval()
+        )
 
     async def get_push_key(self, _call: Call[courier_pb.GetPushKeyRequest]) -> courier_pb.GetPushKeyResponse:
         seed = await self._runtime.read(lambda market: market.derive_key(VAPID))

@@ -215,7 +215,7 @@ class TransparencyService:
         if courier_id not in runtime.measures.records.couriers:
             queries.courier(runtime.market, courier_id)  # raises NotFound
 
-        reading = self._readings.latest()
+        reading = await self._readings.refresh()
         policy = queries.policy_for(runtime.market, courier_id)
         parameters = reading.records.policy
         sentences = describe_wage(policy.employment.hourly_wage, policy.currency_code, language)
@@ -240,7 +240,7 @@ class TransparencyService:
     async def get_market_measures(
         self, _call: Call[transparency_pb.GetMarketMeasuresRequest]
     ) -> transparency_pb.GetMarketMeasuresResponse:
-        reading = self._readings.latest()
+        reading = await self._readings.refresh()
         currency = reading.records.policy.currency
         return transparency_pb.GetMarketMeasuresResponse(
             time=timestamp(reading.records.now_us),

@@ -81,7 +81,7 @@ async def export(runtime: MarketRuntime, readings: Readings, person_id: str) -> 
 
 
 async def _build_archive(runtime: MarketRuntime, readings: Readings, person_id: str, file: IO[bytes]) -> None:
-    measured_us = readings.latest().records.now_us
+    measured_us = (await readings.refresh()).records.now_us
     last_sequence = runtime.durable_sequence
     pool = await runtime.current_tables()
     market_id = runtime.market_id

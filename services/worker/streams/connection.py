@@ -268,7 +268,7 @@ class Connection:
 
     def _send_ack(self) -> None:
         self._ack_planned = False
-        self._stream.acknowledge(self._session.handled.highest)
+        self._stream.acknowledge(self._session.handled.highest, self._runtime.choose_upload_interval())
 
 
 def _mentions(missed: list[courier_pb.ConnectResponse], offer: courier_pb.ConnectResponse) -> bool:

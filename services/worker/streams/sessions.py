@@ -10,10 +10,12 @@ import asyncio
 import base64
 import math
 import secrets
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from time import monotonic
+
+from google.protobuf.duration_pb2 import Duration
 
 from dispatcher.core.errors import DispatchError, TakenOver
 from dispatcher.core.ids import pack, unpack
@@ -184,9 +186,11 @@ class AppStream:
         finish(copy, Recipient(Role.COURIER, self._courier_id, self._market()))
         self._outbox.send(copy)
 
-    def acknowledge(self, number: int) -> None:
+    def acknowledge(self, number: int, upload_interval: Duration | None) -> None:
         """Acknowledge the app's messages up to this number. This is the most frequent message, and names nobody."""
-        self._outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=number)))
+        self._outbox.send(
+            courier_pb.ConnectResponse(ack=courier_pb.Ack(number=number, upload_interval=upload_interval))
+        )
 
     def end(self, reason: DispatchError | None = None) -> None:
         """End the stream at once with the error ``reason``, or without one after the queued messages."""
@@ -322,6 +326,8 @@ class Sessions:
     def __init__(self, clock: Callable[[], float] = monotonic) -> None:
         self._clock = clock
         self._by_courier: dict[str, CourierSession] = {}
+        # The sessions that may have a stream, in the order of their last contact.
+        self._by_contact: OrderedDict[str, CourierSession] = OrderedDict()
         self._takeovers: dict[str, Takeovers] = {}
         self.taken_over = 0
         self.kept_off = 0
@@ -371,6 +377,7 @@ class Sessions:
 
         session.stream = stream
         session.is_idle = False
+        self._by_contact[courier_id] = session
         self._expire_messages()
         return session
 
@@ -406,6 +413,7 @@ class Sessions:
         session = self._by_courier.get(courier_id)
         if session is not None and session.stream is not None:
             session.heard_s = self._clock()
+            self._by_contact.move_to_end(courier_id)
 
     def is_in_grace(self, courier_id: str) -> bool:
         """Return whether a streaming app has made contact within CONTACT_GRACE_S."""
@@ -415,8 +423,9 @@ class Sessions:
     def end_silent_streams(self) -> None:
         """End the streams of apps that have been silent for MAX_SILENCE_S. Their grace period continues."""
         oldest_s = self._clock() - MAX_SILENCE_S
-        for session in self._by_courier.values():
-            if session.stream is not None and session.heard_s < oldest_s:
+        while self._by_contact and next(iter(self._by_contact.values())).heard_s < oldest_s:
+            _, session = self._by_contact.popitem(last=False)
+            if session.stream is not None:
                 stream = session.stream
                 session.stream = None
                 stream.end()
@@ -447,6 +456,7 @@ class Sessions:
     def drop(self, courier_id: str) -> None:
         """Forget a courier who is erased, and end the stream."""
         session = self._by_courier.pop(courier_id, None)
+        self._by_contact.pop(courier_id, None)
         self._takeovers.pop(courier_id, None)
         self._recent.drop(courier_id)
         if session is not None:
@@ -466,6 +476,7 @@ class Sessions:
         """End all streams and drop their messages. The apps connect again, and get their state."""
         self.end_streams()
         self._by_courier.clear()
+        self._by_contact.clear()
 
     async def redact(self, erased: Erased) -> None:
         """Remove an erased person from the stored messages of other couriers."""

@@ -17,6 +17,7 @@ from dispatcher.market.queries.tracking import JobCouriers, ShownCourier
 from gig.v1 import job_pb2 as job_pb
 from services.runtime.clock import MarketClock
 from services.runtime.failures import Failures, Loop
+from services.runtime.steps import Steps
 from services.worker.streams.eta_scores import EtaScores
 
 # --- Watches
@@ -25,6 +26,10 @@ from services.worker.streams.eta_scores import EtaScores
 MAX_QUEUED_UPDATES = 64
 # The shortest market time between two positions of a courier that a watcher gets.
 UPDATE_EVERY_US = 5 * SECOND
+# Watched jobs are updated in slices of this size, each followed by a pause this many times as long. Large markets
+# therefore send positions less often. The pause is long because sending the updates costs more than computing them.
+SLICE_SIZE = 20
+PAUSE_PER_WORK = 15
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,13 +124,17 @@ class JobWatches:
         for updates in watch.queues:
             _put(updates, update)
 
-    def update_couriers(self) -> None:
+    async def update_couriers(self) -> None:
         """Send what has changed about the couriers of watched jobs since UPDATE_EVERY_US ago.
 
         ETAs that have changed a lot are sent at once. Skip watchers who have not read the last update.
         """
+        async for job_ids in Steps(PAUSE_PER_WORK).slices(self._jobs, SLICE_SIZE):
+            self._update_slice([job_id for job_id in job_ids if job_id in self._jobs])
+
+    def _update_slice(self, job_ids: Collection[str]) -> None:
         now_us = self._clock.now()
-        for job_id, view in self._couriers(self._jobs).items():
+        for job_id, view in self._couriers(job_ids).items():
             watch = self._jobs[job_id]
             if watch.last_view is None:  # the job's own update will show the courier once the acceptance is durable
                 continue
@@ -142,8 +151,8 @@ class JobWatches:
         return self._couriers([job_id]).get(job_id)
 
     def count(self) -> int:
-        """Return the number of open watches."""
-        return sum(len(watch.queues) for watch in self._jobs.values())
+        """Return the number of watched jobs."""
+        return len(self._jobs)
 
     def end(self) -> None:
         """End all watches, because the server stops."""

@@ -17,7 +17,6 @@ from dispatcher.explain.timeline.jobs import describe_reports
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.parameters import position_limit_us
 from gig.v1 import oversight_service_pb2 as oversight_pb
-from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
 from gig.v1.events_pb2 import StopReport, StopReported
 from services.runtime.steps import Steps
 from services.worker.dispatch.quarantine import Incident
@@ -216,12 +215,11 @@ def _find_lost_jobs(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionIt
 
 
 def _find_kept_goods(market: Market) -> Iterator[oversight_pb.AttentionItem]:
-    for courier in queries.couriers(market).values():
-        if courier.state == COURIER_STATE_OFFLINE:
-            for job_id in courier.job_ids:
-                since_us = timestamp_us(queries.job(market, job_id).kept.since)
-                kind = oversight_pb.ATTENTION_KIND_GOODS_KEPT
-                yield _build_jobs_item(market, kind, [job_id], courier.courier_id, since_us)
+    for courier in queries.couriers_keeping_goods(market):
+        for job_id in courier.job_ids:
+            since_us = timestamp_us(queries.job(market, job_id).kept.since)
+            kind = oversight_pb.ATTENTION_KIND_GOODS_KEPT
+            yield _build_jobs_item(market, kind, [job_id], courier.courier_id, since_us)
 
 
 def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:

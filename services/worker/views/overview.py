@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import zlib
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
@@ -123,11 +123,10 @@ def to_json_value(value: Value) -> Any:
     return str(value) if isinstance(value, int) and abs(value) > MAX_SAFE_INTEGER else value
 
 
-def build_live_courier_points(runtime: MarketRuntime) -> list[Point]:
-    """Return a point for the latest position of each courier online."""
+def build_live_courier_points(runtime: MarketRuntime, courier_ids: Iterable[str], stale: Container[int]) -> list[Point]:
+    """Return a point for the latest position of each of these couriers who is online. ``stale`` contains numbers."""
     records = runtime.measures.records
-    online, numbers = online_couriers(runtime.market, records)
-    stale = runtime.positions.stale_online(runtime.clock.now())
+    online, numbers = online_couriers(runtime.market, filter(records.online.__contains__, courier_ids))
     is_stale = [number in stale for number in numbers.tolist()]
     return build_courier_points(records, online, runtime.positions.index.positions_e7(numbers), is_stale)
 
@@ -157,10 +156,10 @@ def _find_cell(latitude: float, longitude: float) -> int:
     return cell_at(latitude, longitude, PEOPLE_RESOLUTION)
 
 
-def online_couriers(market: Market, records: Records) -> tuple[list[str], Ints]:
-    """Return the ids and the numbers of the couriers online."""
+def online_couriers(market: Market, online_ids: Iterable[str]) -> tuple[list[str], Ints]:
+    """Return the IDs and numbers of the online couriers that the market knows."""
     couriers = queries.couriers(market)
-    online = [courier_id for courier_id in records.online if courier_id in couriers]
+    online = [courier_id for courier_id in online_ids if courier_id in couriers]
     return online, queries.courier_numbers(market, online)
 
 

@@ -25,6 +25,7 @@ from services.worker.views.attention import AttentionList
 from services.worker.views.attention_sources import OverviewSources
 from services.worker.views.overview import (
     Decision,
+    Point,
     build_cell_rows,
     build_decision_rows,
     build_job_points,
@@ -42,7 +43,7 @@ from services.worker.views.overview import (
 # The largest number of items on the page. The counts by kind cover all of them.
 MAX_ATTENTION_ITEMS = 60
 # The number of points to map to cells in one step. A new position takes about 5 µs.
-POINT_BATCH_SIZE = 1_500
+POINT_BATCH_SIZE = 1_000
 # The minimum wall seconds between two overviews.
 EVERY_S = 1.0
 # The maximum wall seconds between two overviews. After a longer time, the page reports a lost server.
@@ -93,12 +94,17 @@ class OverviewStream:
         with contextlib.suppress(*DATABASE_ERRORS):
             self._decisions = await read_latest_decisions(runtime.database.store, runtime.measures.sequence)
 
+        await sources.readings.refresh()
+
         # In a large market each part takes many milliseconds. Calls must not wait for all of them.
         steps = Steps()
         attention_items = await self._attention.items(steps)
         await self._attention.explain(steps, attention_items[:MAX_ATTENTION_ITEMS])
 
-        points = {"couriers": build_live_courier_points(runtime)}
+        stale = runtime.positions.stale_online(runtime.clock.now())
+        points = {"couriers": list[Point]()}
+        async for courier_ids in steps.slices(runtime.measures.records.online, POINT_BATCH_SIZE):
+            points["couriers"] += build_live_courier_points(runtime, courier_ids, stale)
         await steps.pause()
         points["jobs"] = build_job_points(runtime.measures.records)
         await steps.pause()
@@ -110,7 +116,6 @@ class OverviewStream:
             await steps.pause()
 
         moment = get_current_moment(sources)
-        await steps.pause()
         counts = build_overview(moment, build_cell_rows(totals)) | build_summary(sources, attention_items)
         counts["audit"] = None if sources.audit.summary is None else MessageToDict(sources.audit.summary)
         await steps.pause()

@@ -105,7 +105,7 @@ async def _compute_past_overview(dsn: str, market_id: str, time_s: float) -> Mar
     measures.advance_to(time_us)
     reading = Reading(measures)
 
-    online, numbers = online_couriers(market, measures.records)
+    online, numbers = online_couriers(market, measures.records.online)
     positions = queries.logged_positions_e7(market, numbers)
     points = {
         "couriers": build_courier_points(measures.records, online, positions, [False] * len(online)),

@@ -17,7 +17,6 @@ import pytest
 from google.protobuf.json_format import MessageToDict
 from hypothesis import given
 from hypothesis import strategies as st
-from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core.errors import InvalidField, MarketUnavailable
@@ -29,6 +28,7 @@ from services.calls.caller import Caller, bearer
 from services.edge.auth.devices import Devices
 from services.edge.connect.osmand import read
 from services.edge.edge import Edge, load_edge_config
+from services.runtime.metrics import Registry
 from services.runtime.settings import Settings
 from services.worker.markets import build_directory_entry
 from tests.support.hand_market import HandMarket, hand_market
@@ -83,7 +83,7 @@ async def serving(pool, postgres, folder, market_id: str = "") -> AsyncIterator[
         settings = Settings(data_dir=folder, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0")
         bus = MemoryBus()
         await bus.serve(build_directory_entry(market.host), market.worker)
-        edge = Edge(settings, load_edge_config(settings), bus, CollectorRegistry())
+        edge = Edge(settings, load_edge_config(settings), bus, Registry())
         await edge.start()
         try:
             async with aiohttp.ClientSession(edge.devices.url) as http:

@@ -7,7 +7,6 @@ from typing import Any
 
 import aiohttp
 import pytest
-from prometheus_client import CollectorRegistry
 from yarl import URL
 
 from gig.v1 import job_service_pb2 as job_service_pb
@@ -19,6 +18,7 @@ from services.edge.auth.claims import subject_to_id
 from services.edge.auth.tokens import Tokens
 from services.edge.edge import Edge, load_edge_config
 from services.edge.limits.limits import Limits, Quotas
+from services.runtime.metrics import Registry
 from tests.support.provider import FakeProvider, fake_provider
 
 
@@ -31,7 +31,7 @@ async def idp() -> AsyncIterator[FakeProvider]:
 @pytest.fixture
 async def http(idp, tmp_path) -> AsyncIterator[aiohttp.ClientSession]:
     settings = idp.settings(tmp_path, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0")
-    edge = Edge(settings, load_edge_config(settings), MemoryBus(), CollectorRegistry())
+    edge = Edge(settings, load_edge_config(settings), MemoryBus(), Registry())
     await edge.start()
     url = f"http://127.0.0.1:{edge.ports['http']}"
     jar = aiohttp.CookieJar(unsafe=True)
@@ -102,7 +102,7 @@ async def test_another_origin_can_neither_sign_in_nor_use_the_session(http, idp)
 
 @pytest.mark.parametrize("name", [ME, "auth0|5f7c"])
 def test_a_request_may_name_its_caller_without_knowing_the_id(name) -> None:
-    admission = AdmissionControl(Tokens(None), Limits(Quotas(), CollectorRegistry()))
+    admission = AdmissionControl(Tokens(None), Limits(Quotas(), Registry()))
     caller = Caller("client", subject_to_id("auth0|5f7c"))
     data = job_service_pb.ListJobsRequest(client_id=name)
     method = METHOD_TABLE["JobService/ListJobs"]

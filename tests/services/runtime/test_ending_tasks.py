@@ -6,10 +6,11 @@ import asyncio
 import gc
 import weakref
 from contextlib import suppress
+from types import SimpleNamespace
 
 import pytest
 
-from services.runtime import tasks
+from services.runtime import garbage
 from services.runtime.process import rare_collections
 from services.runtime.tasks import end_tasks, run_process
 
@@ -70,7 +71,8 @@ def test_a_process_frees_old_reference_cycles_again_and_again(monkeypatch: pytes
             del cycle
             await asyncio.wait_for(freed.wait(), 60)
 
-    monkeypatch.setattr(tasks, "COLLECT_EVERY_S", 0.01)
+    monkeypatch.setattr(garbage, "OLD_EVERY_S", 0.01)
+    monkeypatch.setattr(garbage, "MIN_GROWTH", 0)
     with rare_collections():
         run_process(main())
 
@@ -89,6 +91,26 @@ def test_young_objects_are_collected_even_if_their_number_does_not_grow(monkeypa
         finally:
             gc.callbacks.remove(note_collection)
 
-    monkeypatch.setattr(tasks, "COLLECT_YOUNG_EVERY_S", 0.01)
+    monkeypatch.setattr(garbage, "YOUNG_EVERY_S", 0.01)
     with rare_collections():
         run_process(main())
+
+
+async def test_a_full_collection_runs_only_once_memory_has_grown_by_a_quarter(monkeypatch: pytest.MonkeyPatch) -> None:
+    # The blocks at the start, and at each check. A collection is followed by a second count.
+    blocks = [100, 110, 124, 125, 90, 112, 113, 100]
+    collected_at = []
+    done = asyncio.Event()
+
+    def count_blocks() -> int:
+        if not blocks:
+            done.set()
+        return blocks.pop(0) if blocks else 0
+
+    monkeypatch.setattr(garbage, "OLD_EVERY_S", 0)
+    monkeypatch.setattr(garbage, "sys", SimpleNamespace(getallocatedblocks=count_blocks))
+    monkeypatch.setattr(garbage, "gc", SimpleNamespace(collect=lambda: collected_at.append(blocks[0])))
+    collector = asyncio.create_task(garbage.collect_old())
+    await done.wait()
+    await end_tasks([collector])
+    assert collected_at == [90, 100]

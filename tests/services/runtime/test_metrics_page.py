@@ -6,11 +6,10 @@ import asyncio
 from collections.abc import Iterator
 from importlib.metadata import version
 
-from prometheus_client import CollectorRegistry
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from services.runtime.metrics import make_process_registry, render_metrics
+from services.runtime.metrics import Registry, make_process_registry, render_metrics
 
 
 class Calls(Collector):
@@ -24,7 +23,7 @@ class Calls(Collector):
 
 
 async def test_metrics_are_read_on_the_event_loop_and_calls_are_served_between_them() -> None:
-    registry = CollectorRegistry()
+    registry = Registry()
     registry.register(Calls())
     body, _ = await render_metrics(registry, "")
     assert [line for line in body.decode().splitlines() if not line.startswith("#")] == ["first 0.0", "second 1.0"]

@@ -32,3 +32,13 @@ async def test_the_work_of_others_in_a_pause_is_not_a_cost_of_the_steps():
     await steps.pause()
     await steps.pause()
     assert steps.cost_s < WORK_S
+
+
+async def test_slices_cover_the_items_at_the_start_and_let_other_work_run_between_them():
+    items = dict.fromkeys(range(5))
+    seen = []
+    async for part in Steps().slices(items, 2):
+        seen.append(part)
+        asyncio.get_running_loop().call_soon(seen.append, "other")
+        items.clear()
+    assert seen == [[0, 1], "other", [2, 3], "other", [4]]

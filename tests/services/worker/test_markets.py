@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import asyncpg
 import pytest
-from prometheus_client import CollectorRegistry, generate_latest
+from prometheus_client import generate_latest
 from prometheus_client.parser import text_string_to_metric_families
 
 from dispatcher import policy
@@ -21,6 +21,7 @@ from dispatcher.log.store import open_pool
 from dispatcher.market import queries
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from services.local.postgres import EmbeddedPostgres
+from services.runtime.metrics import Registry
 from services.runtime.settings import Settings
 from services.worker.market_host import MarketConfig, MarketHost
 from services.worker.markets import Markets
@@ -41,7 +42,7 @@ def config(market_id: str) -> MarketConfig:
 class Process:
     """The markets of a process, with their metrics."""
 
-    def __init__(self, served: Markets, registry: CollectorRegistry) -> None:
+    def __init__(self, served: Markets, registry: Registry) -> None:
         self.served = served
         self.registry = registry
 
@@ -63,7 +64,7 @@ def serve(postgres: EmbeddedPostgres) -> Callable[..., AbstractAsyncContextManag
     @asynccontextmanager
     async def serving(market_ids: Sequence[str]) -> AsyncIterator[Process]:
         pool = await open_pool(postgres.dsn, 12)
-        registry = CollectorRegistry()
+        registry = Registry()
         served = Markets(Settings(solver_processes=1), [*map(config, market_ids)], pool, postgres.dsn, registry)
         try:
             await served.start()
@@ -101,6 +102,7 @@ async def test_each_market_has_its_own_jobs_and_metrics(serve) -> None:
         assert by_market["gig_log_append_seconds"] == by_market["gig_log_sequence"] == set(ids)
         of_the_process = {name for name, markets in by_market.items() if None in markets}
         assert of_the_process == {
+            "gig_event_loop_busy_seconds",
             "gig_event_loop_lag_seconds",
             "gig_database_connections",
             "gig_router_request_seconds",

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import HELD, OFFERED, QUEUED
+from dispatcher.market.travel import plans
+from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
 
 
 def check_records_agree(market: Market) -> None:
@@ -26,3 +29,24 @@ def check_records_agree(market: Market) -> None:
         for job_id in courier.job_ids:
             assert jobs[job_id].courier_id == courier_id
             assert jobs[job_id].state in HELD
+
+
+def check_columns_agree(market: Market) -> None:
+    """Check the columns and caches that replace passes over the fleet against the couriers' records."""
+    state = market.state
+    columns = state.columns
+    for courier_id, courier in state.couriers.items():
+        number = state.courier_index[courier_id]
+        is_online = courier.state != COURIER_STATE_OFFLINE
+        is_on_break = courier.HasField("break_start_time")
+        assert (courier_id in queries.couriers_on_break(market)) == is_on_break
+        assert (courier in queries.couriers_keeping_goods(market)) == bool(courier.job_ids and not is_online)
+        assert (number in queries.couriers_in_shift(market)) == bool(
+            is_on_break or (is_online and (courier.job_ids or not courier.closing))
+        )
+
+        if courier.plan:
+            assert columns.next_us[number] == courier.plan[0].expected_time.seconds * SECOND
+            # Filling the cache here makes the next check find any entry that a step has failed to drop.
+            nominal_us = plans._compute_nominal_end_us(state, courier_id)
+            assert columns.nominal_ends_us.setdefault(number, nominal_us) == nominal_us

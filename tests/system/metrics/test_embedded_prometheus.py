@@ -18,11 +18,11 @@ from urllib.error import HTTPError
 import psutil
 import pytest
 import trustme
-from prometheus_client import CollectorRegistry, Gauge
+from prometheus_client import Gauge
 
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.metrics import prometheus
-from services.runtime.metrics import NoPrometheus, PrometheusStatus, serve_status
+from services.runtime.metrics import NoPrometheus, PrometheusStatus, Registry, serve_status
 from services.runtime.settings import Settings
 from services.runtime.tasks import end_tasks
 from tests.support.tools import require_program
@@ -71,7 +71,7 @@ async def test_a_protected_servers_series_outlast_the_death_of_prometheus_and_of
 
 
 async def test_a_busy_server_responds_with_its_previous_values() -> None:
-    registry = CollectorRegistry()
+    registry = Registry()
     jobs = Gauge("jobs", "", registry=registry)
 
     with prometheus.MetricsPort(registry, patience_s=0.05) as port:
@@ -100,7 +100,7 @@ async def test_a_hung_server_fails_its_scrapes_until_it_recovers(monkeypatch: py
     now_s = 0.0
     monkeypatch.setattr(prometheus, "monotonic", lambda: now_s)
 
-    with prometheus.MetricsPort(CollectorRegistry(), patience_s=0.01) as port:
+    with prometheus.MetricsPort(Registry(), patience_s=0.01) as port:
         url = f"http://127.0.0.1:{port.server_port}/metrics"
         assert read_status(url) == 200  # the event loop is blocked until the next await
 
@@ -112,7 +112,7 @@ async def test_a_hung_server_fails_its_scrapes_until_it_recovers(monkeypatch: py
 
 
 async def test_a_hung_server_does_not_answer_its_readiness_check() -> None:
-    async with serve_status("127.0.0.1:0", CollectorRegistry(), lambda: True) as port:
+    async with serve_status("127.0.0.1:0", Registry(), lambda: True) as port:
         url = f"http://127.0.0.1:{port}/readyz"
         with pytest.raises(OSError, match="timed out"):
             read_status(url, timeout_s=0.05)  # this call blocks the event loop
@@ -121,7 +121,7 @@ async def test_a_hung_server_does_not_answer_its_readiness_check() -> None:
 
 
 async def test_a_simulation_has_no_metrics_until_its_warm_up_ends() -> None:
-    registry = CollectorRegistry()
+    registry = Registry()
     Gauge("jobs", "", registry=registry)
     warm = asyncio.Event()
 
@@ -152,7 +152,7 @@ async def keep_running(folder: Path, status: PrometheusStatus) -> AsyncIterator[
     prometheus.log.addHandler(handler)
 
     embedded = prometheus.EmbeddedPrometheus(Settings(data_dir=folder), 0)
-    task = asyncio.create_task(embedded.keep_running(CollectorRegistry(), "", status))
+    task = asyncio.create_task(embedded.keep_running(Registry(), "", status))
     try:
         yield warnings
         assert not task.done()

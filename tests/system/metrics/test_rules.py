@@ -228,7 +228,7 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
         histogram("gig_log_append_seconds", 1),
         histogram("gig_log_append_seconds", 9),
     ),
-    "EventLoopLags": (
+    "EventLoopSaturated": (
         30,
         histogram("gig_event_loop_lag_seconds", 1),
         histogram("gig_event_loop_lag_seconds", 9),

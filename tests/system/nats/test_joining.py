@@ -13,6 +13,7 @@ from nats.aio.msg import Msg
 from dispatcher.core.errors import NotServed
 from dispatcher.core.roles import Role
 from gig.v1 import job_service_pb2 as job_service_pb
+from gig.v1.bus_pb2 import Presence
 from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import Caller
@@ -21,6 +22,7 @@ from services.cluster.bus.nats_bus import join_cluster
 from services.edge.markets.router import Router
 from services.local.nats import LocalNats
 from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.garbage import around_full_collection
 from services.runtime.nats import NatsError
 from services.runtime.tasks import end_tasks
 from tests.support.echo import Echo
@@ -86,3 +88,23 @@ async def test_late_frames_of_an_edge_reach_no_caller_of_its_successor_and_their
             await edge.connection.publish(subjects.calls(market_id), late.data)
             assert await Router(edge).respond(get) == b"eve asks for 7"
             await echo.stream_closed.wait()
+
+
+async def test_an_edge_hears_of_a_full_garbage_collection_before_it_begins_and_after_it_ends(nats: LocalNats) -> None:
+    settings = {role: ClusterSettings(nats=nats.urls(role)) for role in ("edge", "worker")}
+    async with (
+        join_cluster(settings["edge"], "listening", "edge") as edge,
+        join_cluster(settings["worker"], "collecting", "worker") as worker,
+    ):
+        heartbeats = await edge.connection.subscribe(subjects.presence("worker", "collecting"))
+
+        async def wait_until_collecting(is_collecting: bool) -> None:
+            async for message in heartbeats.messages:
+                if Presence.FromString(message.data).is_collecting == is_collecting:
+                    return
+
+        await wait_until_collecting(False)
+        (announce,) = (hook for hook in around_full_collection if hook.__self__ is worker.heartbeat)
+        async with announce():
+            await wait_until_collecting(True)
+        await wait_until_collecting(False)

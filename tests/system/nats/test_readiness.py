@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 import pytest
-from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core.errors import MarketUnavailable
@@ -20,6 +19,7 @@ from services.cluster.worker import Worker
 from services.local.nats import LocalNats
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.metrics import Registry
 from services.worker.host import log_writer
 from services.worker.market_host import MarketConfig
 from services.worker.markets import Markets
@@ -34,7 +34,7 @@ async def running_worker(
     pool = await open_pool(postgres.dsn, 12)
     name = f"{role}-for-{market_id}"
     settings = ClusterSettings(nats=nats.urls("worker"), solver_processes=1)
-    registry = CollectorRegistry()
+    registry = Registry()
     markets = Markets(settings, (), pool, postgres.dsn, registry, may_be_empty=True)
     try:
         async with join_cluster(settings, name, "worker") as bus:

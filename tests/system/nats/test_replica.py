@@ -10,7 +10,6 @@ from uuid import uuid4
 
 import asyncpg
 import pytest
-from prometheus_client import CollectorRegistry
 
 from dispatcher import policy
 from dispatcher.core.errors import StaleWriter
@@ -19,6 +18,7 @@ from services.cluster.replica import Replica
 from services.local.nats import LocalNats
 from services.local.postgres import EmbeddedPostgres
 from services.runtime.cluster_settings import ClusterSettings
+from services.runtime.metrics import Registry
 from services.runtime.settings import Settings
 from services.runtime.tasks import end_tasks
 from services.worker.market_host import MarketConfig, MarketHost
@@ -50,7 +50,7 @@ async def holder(pool: asyncpg.Pool) -> AsyncIterator[MarketHost]:
 
 @pytest.fixture
 async def markets(pool: asyncpg.Pool, postgres: EmbeddedPostgres) -> AsyncIterator[CountingMarkets]:
-    made = CountingMarkets(Settings(solver_processes=1), (), pool, postgres.dsn, CollectorRegistry(), may_be_empty=True)
+    made = CountingMarkets(Settings(solver_processes=1), (), pool, postgres.dsn, Registry(), may_be_empty=True)
     yield made
     await made.stop()
     made.close()

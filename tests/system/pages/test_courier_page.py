@@ -744,3 +744,33 @@ async def test_the_demos_visitor_does_a_job_in_a_simulated_car_and_goes_offline_
             await shift.shop.cancel(left, "nobody came")
             await phone.go_online()
     assert (await shift.operator.job(job)).state == job_pb.JOB_STATE_COMPLETED
+
+
+async def test_the_page_keeps_its_positions_for_an_overloaded_server_until_a_report_needs_them(shift: Shift) -> None:
+    page = shift.phone.page
+    await shift.accepted()
+    uploads = []
+
+    async def slow_down(route: Route) -> None:
+        response = await route.fetch()
+        uploads.append(route.request.post_data_json["locations"]["latitudes"])
+        await route.fulfill(response=response, json=await response.json() | {"uploadInterval": "3600s"})
+
+    await page.context.route("**/ReportLocations", slow_down)
+    is_due = await page.evaluate(
+        """async (latitude) => {
+          const outbox = await import("/assets/courier/outbox.js");
+          const { sync } = await import("/assets/courier/shift.js");
+          await outbox.addPosition({ latitude, longitude: 1 });
+          await sync();
+          await outbox.addPosition({ latitude: latitude + 0.0001, longitude: 1 });
+          await outbox.addPosition({ latitude: latitude + 0.0002, longitude: 1 });
+          return outbox.isDue();
+        }""",
+        shift.latitude,
+    )
+    assert not is_due
+
+    await shift.phone.arrive()
+    await shift.phone.all_sent()
+    assert {shift.latitude + 0.0001, shift.latitude + 0.0002} <= set(itertools.chain(*uploads))

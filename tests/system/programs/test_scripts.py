@@ -10,7 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from prometheus_client import CollectorRegistry, generate_latest
+from prometheus_client import generate_latest
 from typer.testing import CliRunner
 
 from dispatcher.log.files import write_log
@@ -20,7 +20,7 @@ from services.cli.main import app
 from services.local.ports import free_port
 from services.local.postgres_programs import INSTALLED
 from services.metrics.exporter import MeasureCollector
-from services.runtime.metrics import serve_status
+from services.runtime.metrics import Registry, serve_status
 from services.runtime.process_pool import ProcessPool
 from tests.deploy.manifests import ROOT
 from tests.services.analysis.tables.reading import written
@@ -42,7 +42,7 @@ async def health(port: int) -> int | None:
 
 
 async def test_the_health_check_notices_whether_the_process_answers() -> None:
-    async with serve_status("127.0.0.1:0", CollectorRegistry(), lambda: True) as port:
+    async with serve_status("127.0.0.1:0", Registry(), lambda: True) as port:
         assert await health(port) == 0
     assert await health(free_port()) == 1
 
@@ -74,7 +74,7 @@ def test_the_notebook_draws_three_figures_from_the_tables(tmp_path: Path) -> Non
 def test_promtool_accepts_the_measures() -> None:
     command = [require_program("promtool"), "check", "metrics"]
     reading = compute_reading(BusyMarket(couriers=30, jobs_an_hour=250, hours=1.0).run())
-    registry = CollectorRegistry()
+    registry = Registry()
     registry.register(MeasureCollector(lambda: {"one": reading, 'two "quoted" \\ markets': reading}))
     found = subprocess.run(command, input=generate_latest(registry), capture_output=True, check=False)
     assert (found.returncode, found.stdout, found.stderr) == (0, b"", b"")

@@ -15,7 +15,7 @@ from dispatcher.measures.declaration import (
     measure,
     to_samples,
 )
-from dispatcher.measures.reading import Population, Reading, population_statistic
+from dispatcher.measures.reading import Population, Reading, courier_column, population_statistic
 from dispatcher.measures.records.couriers import ON_JOB, PHASE_TEXTS, PHASES, CourierRecord, TimeSpent
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.work_time import HOURS_PER_DAY
@@ -90,17 +90,19 @@ def utilisation(reading: Reading) -> Value:
     return shares
 
 
+@courier_column
+def _unpaid_s(courier: CourierRecord, _records: Records) -> float:
+    return sum(courier.time.unpaid_s().values())
+
+
 @population_statistic
 def unpaid_quantiles(population: Population) -> tuple[float, ...]:
     """Return the quantiles of the unpaid share of online time; none for fewer than ten couriers."""
-    # The records can be newer than the population's arrays, and both times must be of the same moment.
-    online_us = np.array([courier.time.online_us for courier in population.couriers])
-    has_worked = online_us > 0
+    has_worked = population.online_us > 0
     if not population.meets_min_group_size(has_worked):
         return ()
 
-    unpaid_s = np.array([sum(courier.time.unpaid_s().values()) for courier in population.couriers])
-    shares = unpaid_s[has_worked] * SECOND / online_us[has_worked]
+    shares = population[_unpaid_s][has_worked] * SECOND / population.online_us[has_worked]
     return tuple(np.quantile(shares, QUANTILES).tolist())
 
 
@@ -142,6 +144,11 @@ def unpaid_time(reading: Reading) -> Value:
     return {"all": ratio(unpaid_s, online_s), **quantiles}
 
 
+@courier_column
+def _is_hourly(courier: CourierRecord, _records: Records) -> float:
+    return courier.is_hourly
+
+
 @population_statistic
 def share_by_hour(population: Population) -> float | None:
     """Return the share of this week's couriers who are paid by the hour; None for fewer than ten couriers."""
@@ -149,8 +156,7 @@ def share_by_hour(population: Population) -> float | None:
     if not population.meets_min_group_size(has_worked):
         return None
 
-    is_hourly = np.array([courier.is_hourly for courier in population.couriers])
-    return float(is_hourly[has_worked].mean())
+    return float(population[_is_hourly][has_worked].mean())
 
 
 @measure(

@@ -5,7 +5,9 @@ from __future__ import annotations
 import numpy as np
 
 from dispatcher.measures.declaration import Family, Period, Value, gauge, measure, to_sample
-from dispatcher.measures.reading import Population, Reading, population_statistic
+from dispatcher.measures.reading import Population, Reading, courier_column, population_statistic
+from dispatcher.measures.records.couriers import CourierRecord
+from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
 from geo.units import Floats
 
@@ -81,6 +83,11 @@ def earnings_inequality(reading: Reading) -> Value:
     return None if indices["gini"] is None else indices
 
 
+@courier_column
+def _earned(courier: CourierRecord, _records: Records) -> float:
+    return courier.earned
+
+
 @population_statistic
 def fairness_gaps(population: Population) -> dict[str, float]:
     """Return the largest absolute gap between share of earnings and share of online time, and the gaps' deviation."""
@@ -89,7 +96,7 @@ def fairness_gaps(population: Population) -> dict[str, float]:
         return {}
 
     online_us = population.online_us[has_worked]
-    earnings = np.array([courier.earned for courier in population.couriers], np.float64)[has_worked]
+    earnings = population[_earned][has_worked]
     if earnings.sum() <= 0:
         return {}
 

@@ -19,7 +19,8 @@ from dispatcher.measures.declaration import (
     to_sample,
     to_samples,
 )
-from dispatcher.measures.reading import Population, Reading, population_statistic
+from dispatcher.measures.reading import Population, Reading, courier_column, population_statistic
+from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 from dispatcher.pricing.surge import NO_SURGE_PERCENT
@@ -106,11 +107,16 @@ def surge(reading: Reading) -> Value:
     }
 
 
+@courier_column
+def _surge_pay(courier: CourierRecord, _records: Records) -> float:
+    return courier.pay.get("surge", 0)
+
+
 @population_statistic
 def recipient_shares(population: Population) -> dict[str, float]:
     """Return the share of couriers who got surge pay, and the share of it that the tenth with the most got."""
     has_worked = population.online_us > 0
-    amounts = np.array([courier.pay.get("surge", 0) for courier in population.couriers])[has_worked]
+    amounts = population[_surge_pay][has_worked]
     if not population.meets_min_group_size(has_worked) or amounts.sum() <= 0:
         return {}
 

@@ -8,7 +8,8 @@ import numpy as np
 
 from dispatcher.measures.accumulators import on
 from dispatcher.measures.declaration import Family, Value, measure
-from dispatcher.measures.reading import MIN_GROUP, Population, Reading, population_statistic
+from dispatcher.measures.reading import MIN_GROUP, Population, Reading, courier_column, population_statistic
+from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
 from gig.v1 import events_pb2 as events_pb
@@ -39,16 +40,16 @@ class Leniency:
         return float(max(variance, 0.0) ** 0.5)
 
 
+@courier_column
+def _correction(courier: CourierRecord, records: Records) -> float:
+    return courier.score.compute_correction(records.corrections, records.policy, records.now_us)
+
+
 @population_statistic
 def mean_correction(population: Population) -> float | None:
     """Return the mean absolute correction of scores, in stars."""
-    records = population.records
-    scores = population.get_scores()
-    if len(scores) < MIN_GROUP:
-        return None
-
-    corrections = [score.compute_correction(records.corrections, records.policy, records.now_us) for score in scores]
-    return float(np.mean([abs(correction) for correction in corrections]))
+    corrections = population[_correction][population.is_rated]
+    return float(np.abs(corrections).mean()) if corrections.size >= MIN_GROUP else None
 
 
 @measure(

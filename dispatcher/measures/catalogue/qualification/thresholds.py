@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from math import isnan, nan
+
 import numpy as np
 
 from dispatcher.measures.declaration import Family, Period, Value, Values, gauge, measure, to_sample
-from dispatcher.measures.reading import MIN_GROUP, Population, Reading, population_statistic
+from dispatcher.measures.reading import MIN_GROUP, Population, Reading, courier_column, population_statistic
 from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
@@ -14,9 +16,14 @@ from dispatcher.measures.units import Part, Unit
 NEAR_STARS = 0.1
 
 
+@courier_column
+def _stars(courier: CourierRecord, _records: Records) -> float:
+    return courier.score.stars
+
+
 @population_statistic
 def score_statistics(population: Population) -> dict[str, float]:
-    stars = [score.stars for score in population.get_scores()]
+    stars = population[_stars][population.is_rated]
     if len(stars) < MIN_GROUP:
         return {}
 
@@ -49,14 +56,18 @@ def courier_scores(reading: Reading) -> Value:
     return score_statistics(reading) or None
 
 
+@courier_column
+def _bound(courier: CourierRecord, records: Records) -> float:
+    return courier.score.compute_bound(records.policy, records.now_us) if courier.score.ratings else nan
+
+
 @population_statistic
 def share_near_threshold(population: Population) -> float | None:
     thresholds = population.records.policy.thresholds
-    scores = population.get_scores()
-    if not thresholds or len(scores) < MIN_GROUP:
+    bounds = population[_bound][population.is_rated]
+    if not thresholds or bounds.size < MIN_GROUP:
         return None
 
-    bounds = np.array([score.compute_bound(population.records.policy, population.records.now_us) for score in scores])
     distances = np.abs(bounds[:, None] - np.array(thresholds)[None, :])
     return float((distances <= NEAR_STARS).any(axis=1).mean())
 
@@ -85,27 +96,27 @@ def rating_pressure(reading: Reading) -> Value:
     return share_near_threshold(reading)
 
 
+@courier_column
+def _one_stars(courier: CourierRecord, records: Records) -> float:
+    threshold = records.policy.review_threshold
+    if threshold is None or not courier.score.ratings:
+        return nan
+    return courier.score.count_one_stars_to_review(threshold, records.policy, records.now_us)
+
+
 @population_statistic
 def one_stars_to_review(population: Population) -> dict[str, float]:
     """Return the median and first decile, over couriers, of how many one-star ratings would trigger a review."""
-    policy = population.records.policy
-    scores = population.get_scores()
-    if policy.review_threshold is None or len(scores) < MIN_GROUP:
+    counts = population[_one_stars][population.is_rated]
+    if counts.size < MIN_GROUP or np.isnan(counts).any():
         return {}
 
-    now_us = population.records.now_us
-    counts = np.array([score.count_one_stars_to_review(policy.review_threshold, policy, now_us) for score in scores])
-    counts = counts.astype(np.float64)
     return {"median": float(np.median(counts)), "lowest tenth": float(np.quantile(counts, 0.1, method="lower"))}
 
 
 def _read_courier_fragility(courier: CourierRecord, records: Records) -> Values:
-    threshold = records.policy.review_threshold
-    if threshold is None or not courier.score.ratings:
-        return {}
-
-    ratings = courier.score.count_one_stars_to_review(threshold, records.policy, records.now_us)
-    return {"one-star ratings": float(ratings)}
+    ratings = _one_stars(courier, records)
+    return {} if isnan(ratings) else {"one-star ratings": float(ratings)}
 
 
 @measure(

@@ -34,6 +34,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from tests.sizes import Size, costly
 from tests.support.kit import MarketHarness
+from tests.support.market.agreement import check_columns_agree
 
 BY_OPERATOR = {"operator_id": "olu", "reason": "asked by the client"}
 # Every constraint that an operator can accept, and some that nobody can.
@@ -147,6 +148,10 @@ class Model(RuleBasedStateMachine):
                 assert min(aboard) >= 0
                 if key is None or key.purpose == PICKUP or not has_failed:
                     assert min(map(sub, (room.persons, room.parcels, room.weight_grams, room.wheelchairs), aboard)) >= 0
+
+    @invariant()
+    def columns_agree_with_the_records(self):
+        check_columns_agree(self.harness.market)
 
     @invariant()
     def plans_follow_the_schedule(self):

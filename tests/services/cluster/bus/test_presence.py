@@ -7,7 +7,14 @@ from nats.aio.msg import Msg
 
 from gig.v1 import bus_pb2 as bus_pb
 from services.cluster.bus import subjects
-from services.cluster.bus.presence import HEARTBEAT_INTERVAL_S, LOST_FOR_S, SILENCE_S, Peers, Processes
+from services.cluster.bus.presence import (
+    COLLECTION_SILENCE_S,
+    HEARTBEAT_INTERVAL_S,
+    LOST_FOR_S,
+    SILENCE_S,
+    Peers,
+    Processes,
+)
 
 
 async def listed(silence_s: float, **presence: bool) -> list[str]:
@@ -57,3 +64,12 @@ def test_others_are_not_lost_because_this_process_was_too_busy_to_read_their_hea
     clock.now_s += 10 * SILENCE_S
     assert not [*peers.remove_silent()]
     assert list(peers.present) == ["worker-1"]
+
+
+def test_a_process_that_has_announced_a_garbage_collection_gets_more_time() -> None:
+    clock = Clock()
+    peers = Peers(clock)
+    peers.add(bus_pb.Presence(process_id="worker-1", is_collecting=True))
+    while not list(peers.remove_silent()):
+        clock.now_s += HEARTBEAT_INTERVAL_S
+    assert clock.now_s == COLLECTION_SILENCE_S + HEARTBEAT_INTERVAL_S

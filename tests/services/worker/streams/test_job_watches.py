@@ -38,7 +38,7 @@ async def drive(market: HandMarket, courier: CourierClient, latitude: float, sec
     """Send a position after some time, and update the watches."""
     market.clock.wait(seconds)
     await courier.done(locations=courier_pb.LocationBatch(latitudes=[latitude], longitudes=[HOME[1]]))
-    market.host.watches.update_couriers()
+    await market.host.watches.update_couriers()
 
 
 async def test_a_watch_follows_the_courier_until_the_job_ends(market) -> None:

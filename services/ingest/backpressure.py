@@ -1,0 +1,38 @@
+"""Tell apps to upload their location batches less often while the server is overloaded."""
+
+from __future__ import annotations
+
+from random import uniform
+
+from google.protobuf.duration_pb2 import Duration
+
+from dispatcher.core.times import SECOND, duration, duration_us
+from dispatcher.market.job_model.parameters import position_limit_us
+from dispatcher.market.travel.live_etas import MAX_POSITION_AGE_US
+from gig.v1.policy_pb2 import Policy
+
+# The longest interval, in market time. Keep it well below the 40 s after which a silent stream is closed.
+MAX_INTERVAL_US = 20 * SECOND
+# Slowing a smaller fleet down would not relieve the server.
+MIN_COURIERS = 200
+
+
+def choose_upload_interval(pressure: float, couriers_online: int, policy: Policy, speed: float) -> Duration | None:
+    """Return the wall time that an app should leave between location batches, or None if there is no need to wait.
+
+    The interval is at most a third of the shortest time after which the policy treats a courier as stale or silent. It
+    is random, because apps that are slowed down at the same moment would otherwise keep uploading in bursts.
+
+    Args:
+        pressure: ``LoopMonitor.pressure``, from 0 to 1.
+        couriers_online: The size of the market's fleet.
+        policy: The policy in force.
+        speed: Market seconds per wall-clock second.
+    """
+    if not pressure or couriers_online < MIN_COURIERS:
+        return None
+
+    contact_limits = policy.couriers.contact_limit, policy.couriers.silence_limit, policy.jobs.lost_contact.task_after
+    limit_us = min(position_limit_us(policy), MAX_POSITION_AGE_US, *filter(None, map(duration_us, contact_limits)))
+    longest_us = min(MAX_INTERVAL_US, limit_us / 3) / max(speed, 1.0)
+    return duration(round(pressure * longest_us * uniform(0.5, 1.0)))

@@ -1,0 +1,124 @@
+"""An edge measures how long calls queue, sheds quotes first, and resumes streams a few at a time."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator
+from typing import Any
+
+import grpc
+import pytest
+
+from dispatcher.core.errors import NotServed
+from dispatcher.core.roles import Role
+from gig.v1 import courier_service_pb2 as courier_pb
+from gig.v1 import job_service_pb2 as job_service_pb
+from services.calls.bus import MarketEntry, MemoryBus
+from services.calls.call import Call
+from services.calls.caller import ALL_MARKETS, Caller
+from services.calls.methods import METHOD_TABLE
+from services.calls.worker import ClosedOutbox, Outbox
+from services.edge.edge import Edge, load_edge_config
+from services.edge.limits import limits as limits_module
+from services.edge.limits import queue_probe
+from services.edge.limits.limits import Limits, Quotas
+from services.edge.markets.router import MAX_RESUMING, Router
+from services.runtime.metrics import Registry
+from services.runtime.settings import Settings
+from services.runtime.tasks import end_tasks
+
+QUOTE = METHOD_TABLE["JobService/QuoteJob"]
+ORDER = METHOD_TABLE["JobService/PlaceJob"]
+
+
+def test_only_estimates_are_shed_and_only_for_a_while(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits_module, "SHED_SHARE", 1e-9)  # one quote per second
+    monkeypatch.setattr(limits_module, "monotonic", lambda: 0.0)
+    limits = Limits(Quotas(capacity=100_000), Registry())
+    assert not any(limits.beyond_capacity(QUOTE) for _ in range(50))
+
+    limits.begin_shedding()
+    assert not limits.beyond_capacity(QUOTE)
+    assert any(limits.beyond_capacity(QUOTE) for _ in range(50))
+    assert not any(limits.beyond_capacity(ORDER) for _ in range(50))
+
+    monkeypatch.setattr(limits_module, "monotonic", lambda: limits_module.SHED_S)
+    assert not any(limits.beyond_capacity(QUOTE) for _ in range(50))
+
+
+async def test_the_probe_reaches_the_server_and_a_delay_starts_shedding(tmp_path, monkeypatch) -> None:
+    is_shedding = asyncio.Event()
+    monkeypatch.setattr(queue_probe, "EVERY_S", 0)
+    monkeypatch.setattr(queue_probe, "MAX_DELAY_S", 0)
+    monkeypatch.setattr(Limits, "begin_shedding", lambda _limits: is_shedding.set())
+    settings = Settings(data_dir=tmp_path, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0")
+    registry = Registry()
+    edge = Edge(settings, load_edge_config(settings), MemoryBus(), registry)
+
+    await edge.start()
+    try:
+        while not registry.get_sample_value("gig_grpc_queue_seconds_count"):
+            is_shedding.clear()
+            await is_shedding.wait()
+        async with grpc.aio.insecure_channel(edge._probe.address) as channel:
+            assert await channel.unary_unary("/gig.probe/Probe")(b"").code() == grpc.StatusCode.UNIMPLEMENTED
+    finally:
+        await edge.stop()
+
+
+class SlowWorker:
+    """Takes a few iterations of the event loop to open a stream, and counts how many it opens at once."""
+
+    def __init__(self) -> None:
+        self.opening = 0
+        self.most_opening = 0
+        self.opened: asyncio.Queue[None] = asyncio.Queue()
+        self.outboxes: list[Outbox] = []
+        self.lost = asyncio.Event()
+
+    def connect(self, _call: Call[Any], outbox: Outbox) -> SlowWorker:
+        self.outboxes.append(outbox)
+        return self
+
+    async def welcome(self) -> None:
+        self.opening += 1
+        self.most_opening = max(self.most_opening, self.opening)
+        for _ in range(20):
+            await asyncio.sleep(0)
+        self.opening -= 1
+        self.opened.put_nowait(None)
+
+    async def stream(self, _call: Call[Any]) -> AsyncGenerator[bytes, None]:
+        await self.welcome()
+        yield b"state"
+        await self.lost.wait()
+        raise NotServed("paris")
+
+
+async def test_streams_open_at_once_but_resume_a_few_at_a_time() -> None:
+    bus = MemoryBus()
+    router = Router(bus)
+    first, second = SlowWorker(), SlowWorker()
+    caller = Caller(Role.COURIER, "bo", markets=frozenset({ALL_MARKETS}))
+    count = 3 * MAX_RESUMING
+
+    async def watch() -> None:
+        async for _ in router.stream(Call("JobService/WatchJob", caller, job_service_pb.WatchJobRequest())):
+            pass
+
+    await bus.serve(MarketEntry("paris"), first)
+    watches = [asyncio.create_task(watch()) for _ in range(count)]
+    hello = Call("CourierService/Connect", caller, courier_pb.Hello())
+    await asyncio.gather(*(router.connect(hello, ClosedOutbox()).welcome() for _ in range(count)))
+    for _ in range(2 * count):
+        await first.opened.get()
+
+    await bus.serve(MarketEntry("paris"), second)
+    first.lost.set()
+    for outbox in first.outboxes:
+        outbox.end(NotServed("paris"))
+    for _ in range(2 * count):
+        await second.opened.get()
+
+    await end_tasks(watches)
+    assert (first.most_opening, second.most_opening) == (2 * count, MAX_RESUMING)
