@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Awaitable, Callable, Coroutine
+from random import uniform
 from typing import Any, Protocol
 
 import grpc
@@ -25,6 +26,8 @@ LATE_REPORT_S = 5.0
 PASS_AFTER_S = 5.0
 # Seconds without a message after which the client makes a request, because the server ends a stream after 40 s.
 KEEP_ALIVE_S = 32.0
+# A courier with a job reconnects within this share of the server's reconnect window.
+BUSY_SHARE = 1 / 3
 _ALREADY_EXISTS: int = grpc.StatusCode.ALREADY_EXISTS.value[0]
 _WRITE_ERRORS = (grpc.aio.AioRpcError, asyncio.InvalidStateError)
 
@@ -84,6 +87,8 @@ class CourierStream:
 
         # Seconds that an overloaded server asks the app to leave between location batches, or 0.
         self.upload_interval_s = 0.0
+        self._reconnect_window_s = 0.0
+        self._has_job = False
 
         self._keep_alive_due_s = 0.0
         self._writer: asyncio.Task[None] | None = None
@@ -136,10 +141,13 @@ class CourierStream:
                 self._failure = None
                 raise task_error or cancellation from None
             finally:
+                was_connected = self.is_connected
                 self._end_stream(call)
 
             self._handler.on_disconnect(error)
             await self._connection.wait_after(error, attempts, metadata)
+            if not was_connected and self._reconnect_window_s:
+                await asyncio.sleep(uniform(0, self._reconnect_window_s * (BUSY_SHARE if self._has_job else 1)))
 
     async def _run_stream(self, call: Any, attempts: Attempts) -> None:
         """Process incoming messages until the stream ends."""
@@ -159,6 +167,8 @@ class CourierStream:
         storage.save_session(first_response.welcome.resume_token, storage.last_received)
         self.outbox.begin_stream(first_response.welcome.handled_number)
         self._call = call
+        self._reconnect_window_s = first_response.welcome.reconnect_window.ToMilliseconds() / 1000
+        self._has_job = bool(first_response.welcome.jobs)
         self._handler.on_welcome(first_response.welcome)
         self._write_soon()
 
@@ -194,7 +204,10 @@ class CourierStream:
                 self._on_response()
             case "refusal":
                 self._receive_refusal(response.refusal)
-            case _:
+            case kind:
+                if kind == "courier":
+                    self._has_job = bool(response.courier.job_ids)
+
                 storage = self.outbox.storage
                 if response.number > storage.last_received:
                     storage.save_session(storage.resume_token, response.number)

@@ -1,4 +1,4 @@
-"""Tell apps to upload their location batches less often while the server is overloaded."""
+"""Tell apps how to pace their location batches and reconnections, so that they do not overload the server."""
 
 from __future__ import annotations
 
@@ -15,6 +15,11 @@ from gig.v1.policy_pb2 import Policy
 MAX_INTERVAL_US = 20 * SECOND
 # Slowing a smaller fleet down would not relieve the server.
 MIN_COURIERS = 200
+# Reconnections that a slow machine can accept per second, beside its other work.
+RECONNECTS_PER_S = 100
+# Ordinary backoff spreads a smaller window well enough.
+MIN_WINDOW_S = 8
+MAX_WINDOW_S = 45
 
 
 def choose_upload_interval(pressure: float, couriers_online: int, policy: Policy, speed: float) -> Duration | None:
@@ -36,3 +41,9 @@ def choose_upload_interval(pressure: float, couriers_online: int, policy: Policy
     limit_us = min(position_limit_us(policy), MAX_POSITION_AGE_US, *filter(None, map(duration_us, contact_limits)))
     longest_us = min(MAX_INTERVAL_US, limit_us / 3) / max(speed, 1.0)
     return duration(round(pressure * longest_us * uniform(0.5, 1.0)))
+
+
+def choose_reconnect_window(couriers_online: int) -> Duration | None:
+    """Return the wall time over which the fleet should reconnect after an outage, or None if it is small."""
+    window_s = min(couriers_online // RECONNECTS_PER_S, MAX_WINDOW_S)
+    return Duration(seconds=window_s) if window_s > MIN_WINDOW_S else None

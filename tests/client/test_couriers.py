@@ -21,12 +21,14 @@ from gig.client import (
     Unavailable,
     Welcome,
     WrongState,
+    courier_stream,
     delivery,
     ride,
 )
 from gig.client.courier_session import CourierSession
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
+from services.ingest import backpressure
 from services.worker.host import market_runtime
 from services.worker.streams import sessions
 from tests.support.clients import HERE, THERE, absent_server, courier_client, next_of
@@ -92,6 +94,33 @@ async def test_an_offer_made_during_a_lost_connection_arrives_once(market, wire,
         assert not isinstance(event, Offer)
         if isinstance(event, Job):
             break
+
+
+@pytest.mark.parametrize(("has_job", "expected_s"), [(False, 45), (True, 15)])
+async def test_a_large_fleet_reconnects_gradually_with_busy_couriers_first(
+    market, wire, rider, courier, monkeypatch, has_job: bool, expected_s: int
+) -> None:
+    windows_s: asyncio.Queue[float] = asyncio.Queue()
+    monkeypatch.setattr(backpressure, "RECONNECTS_PER_S", 0.001)
+    monkeypatch.setattr(courier_stream, "uniform", lambda _low, high: windows_s.put_nowait(high) or 0)
+    events = courier.events()
+    await courier.go_online(HERE)
+    await courier.flush()
+    wire.drop()
+    await next_of(events, Disconnected)
+    await next_of(events, Welcome)
+
+    if has_job:
+        await rider.place(ride(HERE, THERE))
+        await market.round()
+        await courier.accept(await next_of(events, Offer))
+        await courier.flush()
+    wire.cut = True
+    wire.drop()
+
+    assert await windows_s.get() == expected_s
+    wire.heal()
+    await next_of(events, Welcome)
 
 
 async def test_steps_without_a_connection_count_from_when_they_happened(market, wire, rider, courier) -> None:

@@ -408,6 +408,8 @@ function showRefusal({ hasWrongCode, label, method }, problem) {
 let earningsAfter = "";
 // Before each new stream, the server may have stopped, and its log may have changed.
 let welcomes = 0;
+// In a large market, the time over which the fleet reconnects after an outage.
+let reconnectWindowMs = 0;
 
 /** Read today's earnings if they may have changed. */
 async function readEarnings() {
@@ -578,6 +580,7 @@ export function stepAside() {
 async function receive({ number, welcome, notice, offerClosed, job }) {
   if (welcome) {
     state.resumeToken = welcome.resumeToken;
+    reconnectWindowMs = 1000 * Number.parseFloat(welcome.reconnectWindow ?? "0s");
     welcomes++;
   }
   if (number && BigInt(number) <= BigInt(state.lastReceived)) return;
@@ -613,8 +616,10 @@ export async function connect() {
     clearTimeout(timer);
     open.abort();
     sync();
+    const backoffMs = (Math.min(RETRY_MS * 2 ** failures, MAX_RETRY_MS) * (1 + Math.random())) / 2;
+    const windowMs = state.work?.courier?.jobIds?.length ? reconnectWindowMs / 3 : reconnectWindowMs;
     await new Promise((resolve) => {
-      setTimeout(resolve, (Math.min(RETRY_MS * 2 ** failures, MAX_RETRY_MS) * (1 + Math.random())) / 2);
+      setTimeout(resolve, backoffMs + (failures ? windowMs * Math.random() : 0));
     });
   }
 }

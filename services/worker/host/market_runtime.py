@@ -37,7 +37,7 @@ from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
-from services.ingest.backpressure import choose_upload_interval
+from services.ingest.backpressure import choose_reconnect_window, choose_upload_interval
 from services.ingest.positions import Positions
 from services.runtime.clock import MarketClock
 from services.runtime.event_loop import LoopMonitor
@@ -178,6 +178,10 @@ class MarketRuntime:
     def being_erased(self) -> set[str]:
         """Return the ids of the people whose erasure is in progress."""
         return self._eraser.people
+
+    def choose_reconnect_window(self) -> Duration | None:
+        """Return the time over which apps should reconnect after an outage, or None in a small market."""
+        return choose_reconnect_window(len(self._memory().measures.records.online))
 
     def choose_upload_interval(self) -> Duration | None:
         """Return how long an app should wait between location batches, or None unless the server is overloaded."""

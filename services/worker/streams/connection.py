@@ -128,6 +128,7 @@ class Connection:
             live_position=live_position,
             reserved_jobs=reserved_jobs,
             reservation_offers=reservation_offers,
+            reconnect_window=self._runtime.choose_reconnect_window(),
         )
         return welcome, message
 
