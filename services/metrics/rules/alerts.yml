@@ -298,7 +298,10 @@ groups:
           description: "Offers are based on locations that may be out of date. Check gig_courier_streams and the network. The policy's silence_limit takes silent couriers offline."
           runbook_url: "{{ $externalLabels.page }}/runbook#PositionsStale"
       - alert: CallsFail
-        expr: gig:grpc_errors:ratio5m > 0.05 and gig:grpc_calls:rate5m > 0.1
+        # The short window keeps this from firing after a brief outage is over.
+        expr: >-
+          gig:grpc_errors:ratio5m > 0.05 and gig:grpc_calls:rate5m > 0.1 and on (method)
+          rate(gig_grpc_calls_total{code=~"INTERNAL|UNKNOWN|UNAVAILABLE|DATA_LOSS|DEADLINE_EXCEEDED"}[2m]) > 0
         for: 5m
         labels: {severity: critical}
         annotations:

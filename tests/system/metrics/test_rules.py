@@ -233,6 +233,16 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
         histogram("gig_event_loop_lag_seconds", 1),
         histogram("gig_event_loop_lag_seconds", 9),
     ),
+    "EventLoopSaturated: busy": (
+        30,
+        ["gig_event_loop_busy_seconds_total 0+54x300"],
+        ["gig_event_loop_busy_seconds_total 0+48x300"],
+    ),
+    "EventLoopSaturated: queueing": (
+        30,
+        histogram("gig_grpc_queue_seconds", 1),
+        histogram("gig_grpc_queue_seconds", 9),
+    ),
     "SolverFallsBack": (
         30,
         [f"gig_solver_fallbacks_total{{{M}}} 0+1x300"],
@@ -293,6 +303,11 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
         30,
         calls("INTERNAL"),
         calls("NOT_FOUND"),
+    ),
+    "CallsFail: not after a brief outage": (
+        7,
+        calls("UNAVAILABLE"),
+        ['gig_grpc_calls_total{method="a", code="UNAVAILABLE"} 0+600x2 1200+0x300'],
     ),
     "CallsTurnedAway": (
         30,
