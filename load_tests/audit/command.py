@@ -97,3 +97,5 @@ async def audit(
     if source is None:
         typer.echo("The result is stored. A running server shows it on the dashboards within a minute.")
     typer.echo(f"Report: {out / 'audit.html'}" if out else "Add --out DIRECTORY for an HTML report with plots.")
+    if out:
+        typer.echo(f"The Parquet files in {out} list every trip, so protect them like the source data.")

@@ -33,6 +33,7 @@ MAX_HEADER_LENGTH = 1 << 16
 BLOCK_BYTES = 1 << 22
 # The longest time to wait for Arrow's threads after reading.
 MAX_RELEASE_S = 1.0
+UNCLOSED_QUOTE = 'has a quote (") that is not closed, so the following rows would be lost; remove it or close it'
 
 
 def is_csv(path: Path) -> bool:
@@ -58,7 +59,8 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
         tally: Counts the rows that are dropped because they have more or fewer columns than the header.
 
     Raises:
-        TraceError: The file cannot be read, or there is no ``tally`` and a row has the wrong number of columns.
+        TraceError: The file cannot be read, a quote is not closed, or there is no ``tally`` and a row has the wrong
+            number of columns.
     """
     header, rows = _read_head(path)
     if header is None:
@@ -75,10 +77,14 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
     types = {name: pa.string() for name in names}
     rows_read = 0
     row_errors: list[str] = []
+    last_value = ""
 
     def drop_or_refuse(row: pa_csv.InvalidRow) -> str:
+        number = row.number - header.end
+        if "\n" in row.text.strip():
+            row_errors.append(f"row {number}: {UNCLOSED_QUOTE}")
+            return "error"
         if tally is None:
-            number = row.number - header.end
             row_errors.append(f"row {number}: has {row.actual_columns} columns, the header has {row.expected_columns}")
             return "error"
 
@@ -113,10 +119,15 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
         )
 
         for batch in file:
+            if batch.num_rows:
+                last_value = batch.columns[-1][-1].as_py() or ""
             rows_read += batch.num_rows
             report(None)
             table = _drop_empty_rows(pa.Table.from_batches([batch]))
             yield table if separator == "," else _replace_decimal_commas(table)
+
+        if "\n" in last_value.strip() and not _ends_with_quote(path):
+            raise TraceError(f"{path}, row {rows_read}: {UNCLOSED_QUOTE}")
     except (*ARROW_ERRORS, UnicodeError) as error:
         if row_errors:
             raise TraceError(f"{path}, {row_errors[0]}") from None
@@ -126,6 +137,12 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
     finally:
         del file, drop_or_refuse
         _wait_for_release(callback_ref)
+
+
+def _ends_with_quote(path: Path) -> bool:
+    with path.open("rb") as file:
+        file.seek(max(path.stat().st_size - MAX_HEADER_LENGTH, 0))
+        return file.read().rstrip(b"\r\n\0 ").endswith(b'"')  # UTF-16 adds zero bytes.
 
 
 def _wait_for_release(callback_ref: Callable[[], object]) -> None:

@@ -127,6 +127,18 @@ def test_rows_with_another_number_of_columns_are_dropped_and_counted(tmp_path: P
 
 
 @with_folder
+@given(row=st.integers(0, 6), column=st.integers(0, len(ROWS[0]) - 1))
+def test_a_stray_quote_does_not_swallow_the_following_rows(tmp_path: Path, row: int, column: int) -> None:
+    rows = [[str(number), *ROWS[0][1:]] for number in range(8)]
+    rows[row][column] = f"QUOTE{rows[row][column]}"
+    path = tmp_path / "mine.csv"
+    path.write_text(csv_of(rows).replace("QUOTE", '"'), "utf-8")
+
+    with pytest.raises(TraceError, match=f"row {row + 1}: has a quote"):
+        read_trace(path)
+
+
+@with_folder
 @given(field=st.integers(1, 5), sign=st.sampled_from([-1, 1]), value=st.integers(min_value=10**9 + 1))
 def test_a_number_too_large_for_a_cargo_instance_is_refused_with_its_line(
     tmp_path: Path, field: int, sign: int, value: int
