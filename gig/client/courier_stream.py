@@ -89,6 +89,8 @@ class CourierStream:
         self.upload_interval_s = 0.0
         self._reconnect_window_s = 0.0
         self._has_job = False
+        # Set while the app waits for a connection to send more than positions.
+        self._is_urgent = asyncio.Event()
 
         self._keep_alive_due_s = 0.0
         self._writer: asyncio.Task[None] | None = None
@@ -105,12 +107,17 @@ class CourierStream:
     def send(self, message: Message) -> Entry:
         """Send a message as soon as the connection allows. Raises LimitReached if the outbox is full."""
         entry = self.outbox.add(message)
+        is_positions = isinstance(message, courier_pb.ConnectRequest) and message.HasField("locations")
+        if not self.is_connected and not is_positions:
+            self._is_urgent.set()
         self._write_soon()
         return entry
 
     def request_acks(self) -> None:
         """Request acknowledgement of all queued messages, including location batches, which normally defer it."""
         self.outbox.request_acks()
+        if not self.is_connected:
+            self._is_urgent.set()
         self._write_soon()
 
     async def run(self) -> None:
@@ -147,7 +154,13 @@ class CourierStream:
             self._handler.on_disconnect(error)
             await self._connection.wait_after(error, attempts, metadata)
             if not was_connected and self._reconnect_window_s:
-                await asyncio.sleep(uniform(0, self._reconnect_window_s * (BUSY_SHARE if self._has_job else 1)))
+                await self._wait_for_turn()
+
+    async def _wait_for_turn(self) -> None:
+        """Wait for a random part of the server's reconnect window, unless the app has something to report."""
+        window_s = self._reconnect_window_s * (BUSY_SHARE if self._has_job else 1)
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(self._is_urgent.wait(), uniform(0, window_s))
 
     async def _run_stream(self, call: Any, attempts: Attempts) -> None:
         """Process incoming messages until the stream ends."""
@@ -167,6 +180,7 @@ class CourierStream:
         storage.save_session(first_response.welcome.resume_token, storage.last_received)
         self.outbox.begin_stream(first_response.welcome.handled_number)
         self._call = call
+        self._is_urgent.clear()
         self._reconnect_window_s = first_response.welcome.reconnect_window.ToMilliseconds() / 1000
         self._has_job = bool(first_response.welcome.jobs)
         self._handler.on_welcome(first_response.welcome)

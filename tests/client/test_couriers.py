@@ -102,7 +102,7 @@ async def test_a_large_fleet_reconnects_gradually_with_busy_couriers_first(
 ) -> None:
     windows_s: asyncio.Queue[float] = asyncio.Queue()
     monkeypatch.setattr(backpressure, "RECONNECTS_PER_S", 0.001)
-    monkeypatch.setattr(courier_stream, "uniform", lambda _low, high: windows_s.put_nowait(high) or 0)
+    monkeypatch.setattr(courier_stream, "uniform", lambda _low, high: windows_s.put_nowait(high) or 1e6)
     events = courier.events()
     await courier.go_online(HERE)
     await courier.flush()
@@ -120,6 +120,7 @@ async def test_a_large_fleet_reconnects_gradually_with_busy_couriers_first(
 
     assert await windows_s.get() == expected_s
     wire.heal()
+    await courier.go_offline()  # A report ends the wait.
     await next_of(events, Welcome)
 
 

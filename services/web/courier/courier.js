@@ -523,8 +523,7 @@ function tick() {
   if (device.isSimulated) shift.sync(); // the car and the clock move without a message on the stream
   if (++ticks % TURN_S) return;
   if (state.work && !link.isAway && openQuestion(state.work)) ring();
-  if (link.isAway || !link.hasStream || outbox.isDue() || (shift.isOnShift() && ticks % AT_REST_S === 0))
-    shift.sync();
+  if (link.isAway || !link.hasStream || outbox.isDue() || (shift.isOnShift() && ticks % AT_REST_S === 0)) shift.sync();
 }
 
 // --- the start

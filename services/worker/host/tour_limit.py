@@ -37,6 +37,8 @@ class TourLimit:
             return
 
         cost = min(jobs, JOBS_PER_SECOND * BURST_S // 4)  # a few calls always fit
-        if retry_s := take_tokens(self._buckets, str(hash(courier_id)), cost):  # no ID outlives an erasure
+        # Connect carries reports, so reads must not use up its tokens. The hash keeps IDs from outliving an erasure.
+        key = str(hash((courier_id, call.method == "CourierService/Connect")))
+        if retry_s := take_tokens(self._buckets, key, cost):
             text = f"too many calls for a courier with {jobs} jobs: wait before the next one"
             raise Exhausted("TOO_MANY_CALLS", text, retry_s)
