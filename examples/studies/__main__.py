@@ -8,10 +8,16 @@ from pathlib import Path
 
 import polars as pl
 
-from examples.studies import pay_floors, surge, threshold, wild_goose_chase
+from examples.studies import long_run, pay_floors, surge, threshold, wild_goose_chase
 from examples.studies.report import draw_figure, format_tables
 
-STUDIES = {"surge": surge, "threshold": threshold, "pay-floors": pay_floors, "wild-goose-chase": wild_goose_chase}
+STUDIES = {
+    "surge": surge,
+    "threshold": threshold,
+    "pay-floors": pay_floors,
+    "long-run": long_run,
+    "wild-goose-chase": wild_goose_chase,
+}
 
 
 def main(arguments: list[str]) -> None:

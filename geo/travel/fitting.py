@@ -7,7 +7,16 @@ from datetime import UTC, tzinfo
 
 import numpy as np
 
-from geo.travel.models import HOURS, HourlyTravel, Profile, StraightLine, TravelTime, great_circle_m, local_hour
+from geo.travel.models import (
+    HOURS,
+    HourlyTravel,
+    Profile,
+    StraightLine,
+    TravelTime,
+    great_circle_m,
+    local_hour,
+    stretch,
+)
 from geo.units import Bools, Floats, Ints
 
 # Minimum plausible average speed: a slow walk with a stop on the way.
@@ -25,6 +34,13 @@ MIN_FACTOR = 0.05
 MAX_FACTOR = 5.0
 # Each hour's speed is shrunk towards the all-day speed, which is weighted as this many trips.
 PRIOR_TRIPS = 10.0
+# A distance exponent needs this many short and long trips, whose lengths differ by this factor.
+MIN_TRIPS_PER_THIRD = 15
+MIN_DISTANCE_RATIO = 1.5
+# This limit matches the protobuf schema.
+MIN_EXPONENT = 0.4
+# A smaller share of trips in hours without training data is not worth a warning.
+MAX_UNSEEN_SHARE = 0.02
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -164,28 +180,69 @@ def interquartile_ratio(observed: Floats, expected: Floats) -> float:
     return float((observed[order] * share).sum() / (expected[order] * share).sum())
 
 
-def _fit_hourly_rates(amounts: Floats, trips: Trips) -> list[float]:
+def _fit_hourly_rates(amounts: Floats, duration_s: Floats, hours: Ints) -> list[float]:
     """Return the interquartile ratio of ``amounts`` (n,) to trip durations for each hour of the day.
 
     Estimates for hours with few trips are shrunk towards the all-day ratio.
     """
-    day_ratio = interquartile_ratio(amounts, trips.duration_s)
-    hours = trips.hour
+    day_ratio = interquartile_ratio(amounts, duration_s)
 
     ratios = []
     for hour in range(HOURS):
         rows = np.flatnonzero(hours == hour)
         hour_ratio = day_ratio
         if rows.size:
-            hour_ratio = interquartile_ratio(amounts[rows], trips.duration_s[rows])
+            hour_ratio = interquartile_ratio(amounts[rows], duration_s[rows])
         ratios.append((rows.size * hour_ratio + PRIOR_TRIPS * day_ratio) / (rows.size + PRIOR_TRIPS))
     return ratios
 
 
-def fit_straight_line(trips: Trips, circuity: float) -> StraightLine:
-    """Fit a straight-line model with hourly speeds. ``trips`` must be non-empty and contain only plausible trips."""
-    speeds_mps = _fit_hourly_rates(trips.straight_m * circuity, trips)
-    return StraightLine(circuity, tuple(speeds_mps), zone=trips.zone)
+def fit_straight_line(
+    straight_m: Floats, duration_s: Floats, hours: Ints, circuity: float, zone: tzinfo = UTC
+) -> StraightLine:
+    """Fit a distance exponent and hourly speeds to at least one plausible trip.
+
+    Args:
+        straight_m (n,): The great-circle distances.
+        duration_s (n,): The recorded durations.
+        hours (n,): The hours of departure in ``zone``, 0 to 23.
+        circuity: The ratio of driven to great-circle distance.
+        zone: The model's time zone.
+    """
+    metres = straight_m * circuity
+    exponent = _fit_exponent(metres, duration_s)
+    speeds_mps = np.clip(_fit_hourly_rates(stretch(metres, exponent), duration_s, hours), MIN_TRIP_MPS, MAX_TRIP_MPS)
+    return StraightLine(circuity, tuple(speeds_mps.tolist()), zone=zone, exponent=exponent)
+
+
+def _fit_exponent(metres: Floats, duration_s: Floats) -> float:
+    """Return the slope of log duration over log distance, or 1 if the trips are too alike to tell.
+
+    The line joins the medians of the shortest and longest thirds, so outliers hardly move it (Tukey, Exploratory Data
+    Analysis, 1977).
+    """
+    third = metres.size // 3
+    if third < MIN_TRIPS_PER_THIRD:
+        return 1.0
+
+    logs = np.log([metres, duration_s])[:, np.argsort(metres, kind="stable")]
+    distance_gap, duration_gap = np.median(logs[:, -third:], axis=1) - np.median(logs[:, :third], axis=1)
+    if distance_gap < np.log(MIN_DISTANCE_RATIO):
+        return 1.0
+    return round(float(np.clip(duration_gap / distance_gap, MIN_EXPONENT, 1.0)), 2)
+
+
+def find_hour_warnings(fitted_hours: Ints, used_hours: Ints, zone: tzinfo = UTC) -> list[str]:
+    """Return a warning if a model is applied to hours of the day in which none of its training trips began."""
+    unseen = used_hours[~np.isin(used_hours, fitted_hours)]
+    if not fitted_hours.size or unseen.size <= MAX_UNSEEN_SHARE * used_hours.size:
+        return []
+
+    hours = ", ".join(map(str, np.unique(unseen).tolist()))
+    return [
+        f"the travel model was fitted without any trips in the hours {hours} ({zone}). It assumes the average speed"
+        " there, so its times may be far off. Use records that cover these hours."
+    ]
 
 
 def fit_hourly_factors(base: TravelTime, trips: Trips) -> HourlyTravel:
@@ -198,6 +255,6 @@ def fit_hourly_factors(base: TravelTime, trips: Trips) -> HourlyTravel:
     if not has_route.any():
         return HourlyTravel(base, (1.0,))
 
-    ratios = _fit_hourly_rates(seconds[has_route], trips.select(has_route))
+    ratios = _fit_hourly_rates(seconds[has_route], trips.duration_s[has_route], trips.hour[has_route])
     factors = tuple(round(min(max(ratio, MIN_FACTOR), MAX_FACTOR), 3) for ratio in ratios)
     return HourlyTravel(base, factors, zone=trips.zone)

@@ -7,14 +7,18 @@ from datetime import UTC, datetime, tzinfo
 from enum import IntEnum
 from functools import cached_property, lru_cache
 from math import asin, ceil, cos, pi, sin, sqrt
-from typing import Protocol
+from typing import Protocol, TypeVar
 
 import numpy as np
 
 from geo.units import Floats
 
+Metres = TypeVar("Metres", float, Floats)
+
 HOURS = 24
 EARTH_RADIUS_M = 6_371_008.8  # mean radius, IUGG
+# The leg length, in metres, for which a StraightLine with an exponent states its speeds.
+REFERENCE_M = 3000.0
 _RADIANS_PER_DEGREE = pi / 180
 _END_OF_CALENDAR_S = datetime(9999, 1, 1, tzinfo=UTC).timestamp()
 
@@ -74,15 +78,27 @@ class TravelTime(Protocol):
         ...
 
 
+def stretch(metres: Metres, exponent: float) -> Metres:
+    """Return the distance that takes as long at the reference speed as a leg of this length really does."""
+    stretched: Metres = metres if exponent == 1 else REFERENCE_M * (metres / REFERENCE_M) ** exponent
+    return stretched
+
+
 @dataclass(frozen=True)
 class StraightLine:
-    """Great-circle distance times ``circuity``, at a constant speed or 24 hourly speeds (m/s) in time zone ``zone``."""
+    """Great-circle distance times ``circuity``, at a constant speed or 24 hourly speeds (m/s) in time zone ``zone``.
+
+    A leg takes REFERENCE_M / speed * (metres / REFERENCE_M) ** ``exponent`` seconds. An exponent below 1 makes short
+    legs slower, because more of their time goes on side streets and junctions (Kolesar, Walker and Hausner, Operations
+    Research 23, 1975, found a square root for short urban trips).
+    """
 
     circuity: float
     speeds_mps: tuple[float, ...]
     half_pickup_service_s: float = 0.0
     half_dropoff_service_s: float = 0.0
     zone: tzinfo = field(default=UTC, compare=False)
+    exponent: float = 1.0
 
     @cached_property
     def _constant_mps(self) -> float | None:
@@ -97,11 +113,12 @@ class StraightLine:
         self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float
     ) -> tuple[Floats, Floats]:
         metres = great_circle_m(from_lat, from_lng, to_lat, to_lng) * self.circuity
-        return metres, metres / self.speed(at_s)
+        return metres, stretch(metres, self.exponent) / self.speed(at_s)
 
     def leg(self, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float) -> tuple[float, float]:
         metres = scalar_great_circle_m(from_lat, from_lng, to_lat, to_lng) * self.circuity
-        return metres, metres / (self._constant_mps or self.speed(at_s))
+        stretched_m = metres if self.exponent == 1 else stretch(metres, self.exponent)
+        return metres, stretched_m / (self._constant_mps or self.speed(at_s))
 
     def embed(self, lat: Floats, lng: Floats) -> Floats:
         """Return 3D points on the sphere, since chord length increases with great-circle distance."""
@@ -116,7 +133,7 @@ class StraightLine:
         return EARTH_RADIUS_M * points
 
     def radius(self, seconds: float, at_s: float) -> float:
-        metres = seconds * self.speed(at_s) / self.circuity
+        metres = stretch(max(seconds, 0.0) * self.speed(at_s), 1 / self.exponent) / self.circuity
         half_angle = min(metres / (2 * EARTH_RADIUS_M), np.pi / 2)
         chord_m = float(2 * EARTH_RADIUS_M * np.sin(half_angle))
         return chord_m + 1e-3  # allow 1 mm for rounding error

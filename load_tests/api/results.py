@@ -94,7 +94,7 @@ class Results:
 
     @cached_property
     def figures(self) -> dict[str, go.Figure]:
-        """The report's Plotly figures, keyed by title, such as "Service", "Waiting", "Earnings" and "Time online"."""
+        """The report's Plotly figures, keyed by title, such as "Waiting", "Earnings" and "Time online"."""
         return {
             chart.title: chart.figure.update_layout(template="simple_white", title=chart.title, margin_t=90)
             for chart in build_report_page(self._experiment, self._findings).charts

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import date
+from math import ceil
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Annotated, Any
 from zoneinfo import ZoneInfo
 
+import numpy as np
 import pyarrow as pa
 import typer
 from rich.table import Table
@@ -23,9 +26,11 @@ from load_tests.experiments.calibration import (
     FIGURES,
     QUANTITIES,
     TRIP,
+    WAIT,
     build_day_rows,
     build_errors_table,
     build_fleet_rows,
+    choose_wait,
     extract_recorded_quantities,
     extract_replayed_quantities,
     mark_copied,
@@ -33,11 +38,15 @@ from load_tests.experiments.calibration import (
     predict_trip_times,
 )
 from load_tests.experiments.calibration_fitting import (
+    adapt_behaviour,
+    build_recorded_behaviour,
     choose_unseen_days,
     find_full_days,
     fit_fleet,
     fit_policy,
     format_toml_with_notes,
+    refit_legs,
+    update_couriers,
 )
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.days import (
@@ -60,10 +69,12 @@ from load_tests.experiments.preparing import (
 )
 from load_tests.experiments.report import figures
 from load_tests.experiments.report.measure_rows import format_number
-from load_tests.experiments.runs import to_parquet
+from load_tests.experiments.runs import read_run_tables, to_parquet
 from load_tests.simulation.behaviour import settings as behaviours
+from load_tests.simulation.behaviour.fitting import MIN_SAMPLES
 from load_tests.simulation.replay.baseline_prices import FARE, PAY
 from load_tests.simulation.replay.day import require_requests
+from load_tests.simulation.replay.travel import find_unfitted_hours
 from load_tests.simulation.replay.travel_error import TravelError, measure_travel_error
 from load_tests.simulation.replay.window import get_market_zone
 from load_tests.traces.errors import exit_on_trace_error
@@ -100,9 +111,14 @@ BEHAVIOUR_FILE = "behaviour.toml"
 # Stands in for the date in reports when the trace is replayed as a whole.
 WHOLE_TRACE = "all"
 SCORING_NOTE = (
-    "Replays copy requests, trip durations and any recorded shifts from the trace, so these are not scored."
-    " The trip times shown are the travel model's predictions."
+    "A replay takes these inputs from the day that it is scored on: the requests, the recorded durations of trips and"
+    " boarding, the travel speeds, and the shifts, which are inferred from the day's trips unless they are recorded."
+    " Completed trips, waits, fares and pay are predictions, as are the trip times shown. A replay predicts their"
+    " distributions, not the wait of a single trip."
 )
+# The leg factor is fitted to about this many requests, by replaying them this many times.
+LEG_REQUESTS = 1500
+LEG_REPLAYS = 3
 
 
 def calibrate(
@@ -125,11 +141,11 @@ def calibrate(
     roads: RoadsPath = None,
     as_json: options.Json = False,
 ) -> None:
-    """Fit tariffs and the fleet to a trace and report the error on held-out days.
+    """Fit tariffs, the fleet and pickup times to a trace, and report the error on held-out days.
 
-    Writes policy.toml and behaviour.toml for use with `gig replay`. Trips, fares, pay, hours and courier counts are
-    compared day by day. The wait time, trip, fare and pay distributions are compared using the Kolmogorov-Smirnov
-    statistic and the Wasserstein distance.
+    Writes policy.toml and behaviour.toml for `gig replay` and `gig load`. Completed trips, waits, fares, pay, hours and
+    courier counts are compared day by day. The wait time, trip, fare and pay distributions are compared using the
+    Kolmogorov-Smirnov statistic and the Wasserstein distance.
     """
     zone = parse_time_zone(time_zone)
     with exit_on_trace_error():
@@ -152,6 +168,10 @@ def calibrate(
 
         training_trace = select_days(trace, training_days, zone) if held_out_days else trace
         behaviour_model = choose_behaviour(training_trace, behaviour)
+        has_waits = extract_recorded_quantities(training_trace)[WAIT].size >= MIN_SAMPLES
+        if behaviour is None and has_waits and behaviour_model.name in ("lively", "taxi"):
+            behaviour_model = build_recorded_behaviour(training_trace)
+
         experiment = Experiment(
             trace=folder,
             variants=variants,
@@ -164,11 +184,13 @@ def calibrate(
 
         notes: list[str] = []
         if fit:
-            training_traces = [select_days(trace, [day], zone) for day in training_days]
-            experiment, notes = _fit_experiment(experiment, policy, training_traces, published_values, out)
+            training_traces = {day: select_days(trace, [day], zone) for day in training_days}
+            training = _Training(training_trace, training_traces, zone, processes)
+            experiment, notes = _fit_experiment(experiment, policy, training, published_values, out)
 
         days = _replay_days(experiment, held_out_days, zone, out, processes)
         test_trace = select_days(trace, held_out_days, zone) if held_out_days else trace
+        warnings = find_unfitted_hours(training_trace, test_trace) if held_out_days else []
         findings = [day_findings for _, day_findings in days.values()]
         recorded = extract_recorded_quantities(test_trace)
         replayed = extract_replayed_quantities(
@@ -185,14 +207,18 @@ def calibrate(
             "window": findings[0].window,
             "errors": errors.to_pylist(),
             "fleet": mark_copied(build_fleet_rows(findings, seeds, published_values), trace),
-            "days": mark_copied(build_day_rows(days, seeds, published_values), trace),
+            "days": mark_copied(build_day_rows(days, seeds, published_values, choose_wait(recorded)), trace),
             "fitted_days": [day.isoformat() for day in training_days],
             "unseen_days": [day.isoformat() for day in held_out_days],
+            "wait": choose_wait(recorded),
             "notes": notes,
+            "warnings": warnings,
             "travel_error": travel_time_error and travel_time_error.as_data(),
         }
         write_calibration(trace, experiment, (recorded, replayed), result, out / "calibration.html")
 
+    for warning in warnings:
+        print_warning(warning)
     if as_json:
         print(json.dumps(result))
         return
@@ -201,24 +227,83 @@ def calibrate(
     if travel_time_error is not None:
         typer.echo(str(travel_time_error))
     if fit:
-        typer.echo(f"For gig replay: --policy {out / POLICY_FILE} --behaviour {out / BEHAVIOUR_FILE}")
+        typer.echo(f"For gig replay and gig load: --policy {out / POLICY_FILE} --behaviour {out / BEHAVIOUR_FILE}")
     typer.echo(f"Report: {out / 'calibration.html'}")
 
 
+@dataclass(frozen=True, slots=True)
+class _Training:
+    """The training days, as one trace and by date, and the number of processes for their replays."""
+
+    trace: Trace
+    days: Mapping[date, Trace]
+    zone: ZoneInfo
+    processes: int | None
+
+
 def _fit_experiment(
-    experiment: Experiment, policy: str, days: Sequence[Trace], published: Mapping[str, float], out: Path
+    experiment: Experiment, policy: str, training: _Training, published: Mapping[str, float], out: Path
 ) -> tuple[Experiment, list[str]]:
     """Write the fitted policy and behaviour. Return the experiment that these files describe, and notes on the fit."""
-    text, notes = fit_policy(PLUGIN.split(policy)[0], days, experiment.roads)
-    fleet, fleet_notes = fit_fleet(experiment.behaviour, days, published)
+    days = list(training.days.values())
+    recorded = extract_recorded_quantities(training.trace)
+    wait = choose_wait(recorded)
 
-    settings = fleet.model_dump(exclude_none=True, exclude_defaults=True)
+    text, policy_notes = fit_policy(PLUGIN.split(policy)[0], days, experiment.roads, recorded[wait])
     (out / POLICY_FILE).write_text(text, "utf-8")
-    (out / BEHAVIOUR_FILE).write_text(format_toml_with_notes(settings, fleet_notes), "utf-8")
-
     variant = replace(experiment.variants[0], policy=policies.load(str(out / POLICY_FILE)))
-    behaviour = behaviours.load(str(out / BEHAVIOUR_FILE))
-    return replace(experiment, variants=(variant,), behaviour=behaviour), notes + fleet_notes
+
+    behaviour, notes = adapt_behaviour(experiment.behaviour, variant.policy, training.trace)
+    behaviour, fleet_notes = fit_fleet(behaviour, days, published)
+    notes += fleet_notes
+    experiment = replace(experiment, variants=(variant,), behaviour=behaviour)
+
+    if recorded[wait].size < MIN_SAMPLES or not np.median(recorded[wait]):
+        notes.append("pickup legs: not fitted, because too few waits are recorded or most are zero")
+    else:
+        behaviour = _fit_legs(experiment, training, wait)
+        legs = behaviour.couriers.legs
+        notes.append(
+            f"pickup legs: {legs.median:g} times the modelled time, sigma {legs.sigma:g} (fitted to the {wait})"
+        )
+
+    settings = behaviour.model_dump(exclude_none=True, exclude_defaults=True)
+    (out / BEHAVIOUR_FILE).write_text(format_toml_with_notes(settings, notes), "utf-8")
+    return replace(experiment, behaviour=behaviours.load(str(out / BEHAVIOUR_FILE))), policy_notes + notes
+
+
+def _fit_legs(experiment: Experiment, training: _Training, wait: str) -> behaviours.Behaviour:
+    """Return the behaviour with a leg factor that reproduces the recorded waits on some of the training days.
+
+    Slower couriers are also busier, which lengthens waits further, so the fit is repeated.
+    """
+    count = ceil(LEG_REQUESTS * len(training.days) / training.trace.requests.num_rows)
+    dates = list(training.days)[:: max(len(training.days) // count, 1)][:count]
+    recorded_s = extract_recorded_quantities(select_days(training.trace, dates, training.zone))[wait]
+    behaviour = experiment.behaviour
+
+    with (
+        TemporaryDirectory() as folder,
+        open_workers(training.processes) as workers,
+        progress_bar("Fitting pickup legs") as report,
+    ):
+        days = [prepare_day_experiment(experiment, day, training.zone, Path(folder, str(day))) for day in dates]
+        for _ in range(LEG_REPLAYS):
+            trials = (replace(day, behaviour=behaviour, seeds=(0,)) for day in days)
+            runs = [run for trial in trials for run in plan_runs(trial, trial.trace.parent)]
+            workers.execute(runs, report)
+
+            currency = experiment.variants[0].policy.currency_code or training.trace.metadata.currency
+            replayed_s = extract_replayed_quantities(read_run_tables(runs, "jobs"), currency)[wait]
+            if not (replayed_s.size and recorded_s.size):
+                break
+
+            legs = refit_legs(behaviour.couriers.legs, replayed_s, recorded_s)
+            if legs == behaviour.couriers.legs:
+                break
+            behaviour = update_couriers(behaviour, legs=legs)
+
+    return behaviour
 
 
 def _replay_days(
@@ -279,7 +364,8 @@ def _build_sections(result: Mapping[str, Any]) -> list[Section]:
     return [
         Section(
             "Day by day",
-            "Errors are relative to the recorded value, or else to the published mean day.",
+            f"Percentiles are of the {result['wait']}. Errors are relative to the recorded value, or else to the"
+            " published mean day.",
             ("figure", "day", *value_columns, "error"),
             days,
         ),
@@ -294,8 +380,8 @@ def _format_error(row: Mapping[str, Any]) -> str:
 
 
 def _print_result(result: Mapping[str, Any]) -> None:
-    typer.echo("\n".join([*result["notes"], _describe_scope(result), SCORING_NOTE]))
-    typer.echo(f"Window: {result['window']['text']}.")
+    typer.echo("\n".join([_describe_scope(result), *(f"  {note}" for note in result["notes"]), SCORING_NOTE]))
+    typer.echo(f"Window: {result['window']['text']}. Percentiles are of the {result['wait']}.")
 
     rows = []
     for row in result["errors"]:
@@ -371,6 +457,7 @@ def write_calibration(
             ("seeds", str(len(experiment.seeds))),
             *(note.split(": ", 1) for note in result["notes"]),
         ],
+        caveats=[warning[0].upper() + warning[1:] for warning in result["warnings"]],
         charts=charts,
         sections=[
             *_build_sections(result),

@@ -1,6 +1,7 @@
 """Compare a replay with recorded wait times, trips, fares and pay, and with a city's published fleet statistics.
 
 A replay copies requests, trip durations and any recorded shifts from the trace, so these are never scored.
+Whether it completes the requests is a prediction.
 """
 
 from __future__ import annotations
@@ -20,16 +21,19 @@ from geo.travel.roads.table import RoadTable
 from geo.units import Floats
 from load_tests.experiments.calibration_fitting import count_recorded_couriers, predict_trips, select_completed
 from load_tests.experiments.comparison import Findings, mean_of_known
+from load_tests.simulation.behaviour.fitting import MIN_SAMPLES
 from load_tests.simulation.replay.roster import build_recorded_roster
 from load_tests.simulation.replay.travel import get_direct_requests, get_recorded_trips
 from load_tests.traces.errors import TraceError
 from load_tests.traces.reading import Trace
 
 QUANTILES = (0.1, 0.5, 0.9)
+ARRIVAL = "wait for the courier"
 WAIT = "wait for the pickup"
 TRIP = "trip"
 # Name and unit of each compared quantity.
 QUANTITIES = (
+    (ARRIVAL, "s"),
     (WAIT, "s"),
     (TRIP, "s"),
     ("fare", "currency"),
@@ -60,14 +64,15 @@ def extract_recorded_quantities(trace: Trace) -> dict[str, Floats]:
     wait_start = pl.max_horizontal("request_time", "pickup_after")
     unit = get_minor_units_per_unit(trace.metadata.currency)
     columns = table.select(
-        wait=(pl.col("recorded_pickup_time") - wait_start).dt.total_microseconds() / 1e6,
+        arrival=((pl.col("recorded_arrive_time") - wait_start).dt.total_microseconds() / 1e6).clip(0),
+        wait=((pl.col("recorded_pickup_time") - wait_start).dt.total_microseconds() / 1e6).clip(0),
         fare=pl.col("recorded_fare_minor") / unit,
         pay=pl.col("recorded_pay_minor") / unit,
     )
 
     quantities = _to_quantities(columns) | {TRIP: get_recorded_trips(_select_timed_trips(trace)).seconds}
     if not trace.metadata.waits_recorded:
-        quantities[WAIT] = np.empty(0)
+        quantities[ARRIVAL] = quantities[WAIT] = np.empty(0)
     return quantities
 
 
@@ -75,8 +80,10 @@ def extract_replayed_quantities(jobs: pa.Table, currency: str) -> dict[str, Floa
     """Return the waits, fares and pay of one or more replays. For trip times, use ``predict_trip_times``."""
     table = pl.DataFrame(pl.from_arrow(jobs)).filter(pl.col("state") == "completed")
     unit = get_minor_units_per_unit(currency)
+    stay_s = (pl.col("pickup_time") - pl.col("arrive_time")).dt.total_microseconds() / 1e6
     return _to_quantities(
         table.select(
+            arrival=(pl.col("wait_s") - stay_s).clip(0),
             wait=pl.col("wait_s"),
             fare=pl.col("fare_minor") / unit,
             pay=pl.col("pay_minor") / unit,
@@ -96,7 +103,13 @@ def _select_timed_trips(trace: Trace) -> pa.Table:
 
 
 def _to_quantities(columns: pl.DataFrame) -> dict[str, Floats]:
-    return {column.name: column.drop_nulls().to_numpy().astype(np.float64) for column in columns.rename({"wait": WAIT})}
+    named = columns.rename({"arrival": ARRIVAL, "wait": WAIT})
+    return {column.name: column.drop_nulls().to_numpy().astype(np.float64) for column in named}
+
+
+def choose_wait(recorded: Mapping[str, Floats]) -> str:
+    """Return the wait to fit and score: until the courier arrives if that is recorded, else until the pickup."""
+    return ARRIVAL if recorded[ARRIVAL].size >= MIN_SAMPLES else WAIT
 
 
 def build_errors_table(recorded: dict[str, Floats], replayed: dict[str, Floats]) -> pa.Table:
@@ -199,7 +212,7 @@ def build_fleet_rows(days: Sequence[Findings], seeds: int, published: Mapping[st
 
 def mark_copied(rows: Sequence[dict[str, Any]], trace: Trace) -> list[dict[str, Any]]:
     """Flag the figures that follow from what a replay copies, and remove their errors."""
-    copied = {"trips", "hours", "couriers", "utilisation"} if trace.has_recorded_shifts else {"trips"}
+    copied = {"hours", "couriers", "utilisation"} if trace.has_recorded_shifts else set()
     return [row | ({"copied": True, "error": None} if row["figure"] in copied else {"copied": False}) for row in rows]
 
 
@@ -211,6 +224,8 @@ def _compute_relative_error(replayed: float | None, real: float | None) -> float
 
 DAILY_FIGURES = {
     "trips": FIGURES["trips"],
+    "wait_p50": "wait, p50 (s)",
+    "wait_p90": "wait, p90 (s)",
     "fares": "fares in total",
     "fare": "fare of a trip",
     "pay": "pay of a trip",
@@ -221,14 +236,14 @@ MEAN = "mean"
 
 
 def build_day_rows(
-    days: Mapping[str, tuple[Trace, Findings]], seeds: int, published: Mapping[str, float]
+    days: Mapping[str, tuple[Trace, Findings]], seeds: int, published: Mapping[str, float], wait: str
 ) -> list[dict[str, Any]]:
-    """Return a row for each figure and day, and for the MEAN of several days.
+    """Return a row for each figure and day, and for the MEAN of several days. ``wait`` is from ``choose_wait``.
 
     The error is relative to the recorded value, or else to the published one. A figure with neither has no error.
     """
-    recorded = {day: _compute_recorded_figures(trace) for day, (trace, _) in days.items()}
-    replayed = {day: _compute_replayed_figures(findings, seeds) for day, (_, findings) in days.items()}
+    recorded = {day: _compute_recorded_figures(trace, wait) for day, (trace, _) in days.items()}
+    replayed = {day: _compute_replayed_figures(findings, seeds, wait) for day, (_, findings) in days.items()}
 
     rows = []
     for name in DAILY_FIGURES:
@@ -245,21 +260,23 @@ def build_day_rows(
     return rows
 
 
-def _compute_recorded_figures(day: Trace) -> dict[str, float | None]:
+def _compute_recorded_figures(day: Trace, wait: str) -> dict[str, float | None]:
     trips = select_completed(day).requests.num_rows
     shifts = build_recorded_roster(day.shifts)
     couriers = len(set(shifts.courier_ids)) or count_recorded_couriers(day)
     fleet = {"trips": trips or None, "hours": shifts.hours or None, "couriers": couriers or None}
-    return fleet | _summarise_amounts(extract_recorded_quantities(day), trips)
+    return fleet | _summarise(extract_recorded_quantities(day), trips, wait)
 
 
-def _compute_replayed_figures(findings: Findings, seeds: int) -> dict[str, float | None]:
+def _compute_replayed_figures(findings: Findings, seeds: int, wait: str) -> dict[str, float | None]:
     fleet = {row["figure"]: row["replayed"] for row in build_fleet_rows([findings], seeds, {})}
-    return fleet | _summarise_amounts(extract_replayed_quantities(findings.jobs, findings.currency), fleet["trips"])
+    return fleet | _summarise(extract_replayed_quantities(findings.jobs, findings.currency), fleet["trips"], wait)
 
 
-def _summarise_amounts(quantities: Mapping[str, Floats], trips: float) -> dict[str, float | None]:
-    """Return the mean fare and pay, and the total of fares. A trip without a recorded fare counts with the mean."""
+def _summarise(quantities: Mapping[str, Floats], trips: float, wait: str) -> dict[str, float | None]:
+    """Return wait percentiles, the mean fare and pay, and total fares. A missing fare counts as the mean."""
+    p50, p90 = np.quantile(quantities[wait], (0.5, 0.9)).tolist() if quantities[wait].size else (None, None)
     fare = mean_of_known(quantities["fare"].tolist())
     fares = None if fare is None else fare * trips
-    return {"fare": fare, "fares": fares, "pay": mean_of_known(quantities["pay"].tolist())}
+    pay = mean_of_known(quantities["pay"].tolist())
+    return {"wait_p50": p50, "wait_p90": p90, "fare": fare, "fares": fares, "pay": pay}

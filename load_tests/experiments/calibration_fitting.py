@@ -1,4 +1,4 @@
-"""Fit tariffs and the fleet model directly to a trace's training days, without running any replays."""
+"""Fit tariffs, the fleet and pickup legs to a trace's training days. Replays are left to the caller."""
 
 from __future__ import annotations
 
@@ -25,8 +25,9 @@ from dispatcher.pricing.tariffs import find_tariff
 from geo.travel.roads.table import RoadTable
 from geo.units import Floats
 from gig.v1 import policy_pb2 as policy_pb
-from load_tests.simulation.behaviour.fitting import MIN_SAMPLES
-from load_tests.simulation.behaviour.settings import Behaviour, Chains, Shifts
+from load_tests.simulation.behaviour import settings as behaviours
+from load_tests.simulation.behaviour.fitting import MIN_SAMPLES, fit_boarding, fit_patience
+from load_tests.simulation.behaviour.settings import Behaviour, Chains, Legs, Shifts, Tariff, Usual
 from load_tests.simulation.replay.day import KINDS, build_modelled_roster
 from load_tests.simulation.replay.travel import build_road_travel, build_travel_model, get_direct_requests
 from load_tests.traces.columns import get_places, to_floats, to_utc_us
@@ -69,12 +70,14 @@ def choose_unseen_days(days: Sequence[date], count: int) -> list[date]:
 RATES = ("base", "per_km", "per_minute", "minimum")
 # An amount above this many times the median is an error of the records.
 MAX_MEDIAN_MULTIPLE = 100
+LONGEST_WAIT_QUANTILE = 0.99
 
 
-def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None) -> tuple[str, list[str]]:
+def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None, waits_s: Floats) -> tuple[str, list[str]]:
     """Return the TOML of the policy ``name`` with tariffs that are fitted to the days, and notes about the fit.
 
-    Recorded amounts include surge and waiting, so a policy with a fitted tariff charges for neither.
+    Recorded amounts include surge and waiting, so a policy with a fitted tariff charges for neither. The reach and the
+    waiting limit are raised to cover nearly all of ``waits_s``, the recorded waits.
     """
     policy = policies.load(name)
     notes = list[str]()
@@ -84,7 +87,7 @@ def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None) -> tup
     fitted = [_fit_kind(policy, kind, trips.filter(pl.col("kind") == kind), notes) for kind in kinds]
 
     is_preset = name in policies.preset_names()
-    document = {"extends": name} if is_preset else tomllib.loads(Path(name).read_text("utf-8-sig"))
+    document: dict[str, Any] = {"extends": name} if is_preset else tomllib.loads(Path(name).read_text("utf-8-sig"))
 
     if any(fitted):
         removed = [section for section in ("surge", "nudges") if policy.HasField(section)]
@@ -103,6 +106,13 @@ def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None) -> tup
             notes.append(
                 f"currency: the amounts are the trace's {currency}, but the policy says {policy.currency_code}"
             )
+
+    if waits_s.size >= MIN_SAMPLES:
+        longest_s = round(np.quantile(waits_s, LONGEST_WAIT_QUANTILE))
+        for table, field in (("matching", "max_reach"), ("jobs", "max_wait")):
+            if 0 < getattr(getattr(policy, table), field).seconds < longest_s:
+                document[table] = document.get(table, {}) | {field: f"{longest_s}s"}
+                notes.append(f"{table}.{field}: raised to {longest_s:,} s, which covers 99 % of the recorded waits")
 
     return format_toml_with_notes(document, notes), notes
 
@@ -281,9 +291,66 @@ def fit_fleet(
             notes.append("couriers: still too few; lower longest_gap_minutes in a file for --behaviour")
 
     model = behaviour.couriers.shifts.model_copy(update={"chains": chains, "couriers": None})
-    changes = {
-        "name": "calibrated",
-        "description": f"The behaviour {behaviour.name} with a fleet that is fitted to {days[0].metadata.name}.",
-        "couriers": behaviour.couriers.model_copy(update={"shifts": model}),
+    return update_couriers(behaviour, shifts=model), notes
+
+
+# --- Behaviour
+
+# The standard normal quantile of 0.9.
+NORMAL_P90 = 1.2816
+
+
+def update_couriers(behaviour: Behaviour, **settings: object) -> Behaviour:
+    """Return a copy of the behaviour with other settings for its couriers."""
+    return behaviour.model_copy(update={"couriers": behaviour.couriers.model_copy(update=settings)})
+
+
+def build_recorded_behaviour(trace: Trace) -> Behaviour:
+    """Return the behaviour to start from if a trace records waits but no offers.
+
+    Its waits already include any declined offers, and its clients gave up only where it says so.
+    """
+    taxi = behaviours.load("taxi")
+    boarding = fit_boarding(trace.requests)
+    clients = {
+        "patience": fit_patience(trace.requests),
+        "boarding": boarding if boarding.median_s else taxi.clients.boarding,
     }
-    return behaviour.model_copy(update=changes), notes
+    return taxi.model_copy(update={"clients": taxi.clients.model_copy(update=clients)})
+
+
+def adapt_behaviour(behaviour: Behaviour, policy: policy_pb.Policy, trace: Trace) -> tuple[Behaviour, list[str]]:
+    """Return the behaviour with the policy's prices as the usual ones, and without what a load test cannot play."""
+    kind, _ = Counter(trace.requests["kind"].to_pylist()).most_common(1)[0]
+    fare = find_tariff(KINDS[kind], policy.fares)
+    pay = find_tariff(KINDS[kind], policy.pays)
+    usual = behaviour.usual
+    if fare is not None and pay is not None and policy.currency_code:
+        fare_rates, pay_rates = (Tariff(**{name: getattr(tariff, name) for name in RATES}) for tariff in (fare, pay))
+        usual = Usual(currency=policy.currency_code, fare=fare_rates, pay=pay_rates)
+
+    description = f"Fitted to {trace.metadata.name}, starting from the behaviour {behaviour.name}."
+    adapted = behaviour.model_copy(update={"name": "calibrated", "description": description, "usual": usual})
+    unplayable = behaviour.couriers.find_replay_only()
+    notes = [f"{name}: turned off, so that `gig load` can play the behaviour too" for name in unplayable]
+    defaults = behaviours.Couriers()
+    sections = (name.split(".")[1] for name in unplayable)
+    return update_couriers(adapted, **{section: getattr(defaults, section) for section in sections}), notes
+
+
+def refit_legs(legs: Legs, replayed_s: Floats, recorded_s: Floats) -> Legs:
+    """Return a leg factor that moves the p50 and p90 of the waits replayed with ``legs`` towards the recorded ones.
+
+    Waits are treated as lognormal, so the variance of the factor's logarithm adds to theirs. If the replayed waits are
+    too widely spread even without that variance, the error is shared between the two percentiles.
+    """
+    (replayed_p50, replayed_p90), (recorded_p50, recorded_p90) = (
+        np.log(np.maximum(np.quantile(waits_s, (0.5, 0.9)), 1.0)) for waits_s in (replayed_s, recorded_s)
+    )
+    replayed_variance = ((replayed_p90 - replayed_p50) / NORMAL_P90) ** 2
+    recorded_variance = ((recorded_p90 - recorded_p50) / NORMAL_P90) ** 2
+    variance = np.clip(legs.sigma**2 + recorded_variance - replayed_variance, 0.0, 1.0)
+
+    expected_p90 = replayed_p50 + NORMAL_P90 * np.sqrt(max(replayed_variance + variance - legs.sigma**2, 0.0))
+    median = legs.median * np.exp((recorded_p50 - replayed_p50 + recorded_p90 - expected_p90) / 2)
+    return Legs(median=round(float(np.clip(median, 0.2, 5.0)), 2), sigma=round(float(np.sqrt(variance)), 2))

@@ -21,7 +21,7 @@ MONEY_FIELDS = PRICE_FIELDS | PAY_FIELDS | {"employment", "tax_basis_points", "c
 SHORT_RUN_NOTE = (
     "These are short-run effects, which may not last: over weeks, couriers enter or leave the market as pay changes,"
     " and this is not modelled. After Uber raised fares, hourly earnings fell back within about two months (Hall,"
-    " Horton and Knoepfle 2023, NBER Working Paper 30883)."
+    " Horton and Knoepfle 2023, NBER Working Paper 30883). The study docs/studies/long-run.md shows how to model this."
 )
 
 

@@ -138,8 +138,9 @@ def replay(
     With several policies or --seeds, all measures are compared using common random numbers and paired differences with
     Student's t confidence intervals. The results are written as Parquet tables and an HTML report.
 
-    Benchmark instances (mdrp, cargo, eleme, rappi) are replayed under their own rules. With a single policy, the
-    command also writes and validates solution files, and exits with code 1 if any rule is violated.
+    Benchmark instances (cargo, eleme, rappi) are replayed under their own rules. With a single policy, the command also
+    writes and validates solution files, and exits with code 1 if any rule is violated. MDRP days are replayed like any
+    other trace; `gig bench instances` scores them under the benchmark's rules.
     """
     if time_zone is not None and not daily:
         fail("--time-zone needs --daily", USAGE)
@@ -152,9 +153,10 @@ def replay(
         instance_format = find_format(path, format_name).name
         if vehicles is not None and instance_format not in ("cargo", "pdptw"):
             fail("--vehicles needs an instance with a fleet (--format cargo or pdptw)", USAGE)
-        if roads is not None and instance_format in INSTANCE_FORMATS:
+        is_instance = instance_format == "mdrp" or instance_format in INSTANCE_FORMATS
+        if roads is not None and is_instance:
             fail("--roads cannot be used with a benchmark instance, which has its own travel times", USAGE)
-        if daily and instance_format in INSTANCE_FORMATS:
+        if daily and is_instance:
             fail("--daily: a benchmark instance has no calendar days; leave the option out", USAGE)
 
         has_experiment_options = any(option is not None for option in (seeds, behaviour, since, until, window))

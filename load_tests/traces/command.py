@@ -201,6 +201,8 @@ def _print_description(description: dict[str, Any]) -> None:
     if description["box"]:
         table.add_row("area", "{:.5f}, {:.5f} to {:.5f}, {:.5f}".format(*description["box"]))
     table.add_row("couriers", f"{description['couriers']:,} in {description['shifts']:,} shifts")
+    if description["recorded_couriers"]:
+        table.add_row("recorded couriers", f"{description['recorded_couriers']:,} named by the requests")
 
     for name, hours in description["total_hours"].items():
         table.add_row(f"total {name}", f"{hours:,.2f} h")

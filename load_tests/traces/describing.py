@@ -123,9 +123,11 @@ def describe(source: TraceSource, zones: Box | None = None) -> dict[str, Any]:
     stated = Counter[str]()
     trip_hours = 0.0
     minor_units = Counter[str]()
+    courier_ids = set[str]()
 
     for table in source.batches:
         kinds.update(_count_values(table["kind"]))
+        courier_ids.update(pc.unique(table["recorded_courier_id"].drop_null()).to_pylist())
         states.update(_count_values(table["recorded_state"].drop_null()))
         stated.update(
             _count_non_null(table, *WINDOWS, "pickup_service_s", "dropoff_service_s", "parcels", "weight_grams")
@@ -182,6 +184,7 @@ def describe(source: TraceSource, zones: Box | None = None) -> dict[str, Any]:
         "implausible": dict(implausible.most_common()),
         "recorded": {name: _summarise(np.concatenate(parts)) for name, parts in recorded.items()},
         "couriers": pc.count_distinct(shifts["courier_id"]).as_py(),
+        "recorded_couriers": len(courier_ids),
         "shifts": shifts.num_rows,
         "shift_hours": _summarise(shift_hours),
         "total_hours": {name: round(float(total), 2) for name, total in total_hours.items() if total},

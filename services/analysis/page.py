@@ -49,13 +49,17 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A table with its title and an introduction. ``is_text`` aligns the cells to the left."""
+    """A table with its title and an introduction.
+
+    ``is_text`` aligns the cells to the left, and ``is_collapsed`` hides the table until the reader opens it.
+    """
 
     title: str
     text: str
     columns: tuple[str, ...]
     rows: Sequence[Row] = field(default_factory=list)
     is_text: bool = False
+    is_collapsed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +70,7 @@ class Page:
         lead: One sentence below the title.
         facts: The name and value of each fact.
         caveats: Shown above the charts and again above the tables.
+        headlines: Tables that open the report. The facts then follow the charts.
     """
 
     title: str
@@ -75,6 +80,7 @@ class Page:
     sections: Sequence[Section]
     is_simulated: bool = True
     caveats: Sequence[str] = ()
+    headlines: Sequence[Section] = ()
 
 
 def write_page(page: Page, out: Path) -> None:
@@ -89,6 +95,7 @@ def write_page(page: Page, out: Path) -> None:
         facts=page.facts,
         caveats=page.caveats,
         figures=[{"title": chart.title, "caption": chart.caption, "html": Markup(chart.html)} for chart in page.charts],
+        headlines=page.headlines,
         sections=page.sections,
         plotly_js=Markup(get_plotlyjs()),
     )

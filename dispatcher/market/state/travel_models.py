@@ -43,7 +43,8 @@ def build_travel_model(policy: policy_pb.Policy, zone: tzinfo, roads: Roads | No
         factors = tuple(travel.roads.speed_factors)
         return HourlyTravel(on_roads, factors, zone=zone) if factors else on_roads
 
-    straight = StraightLine(travel.straight_line.circuity, tuple(travel.straight_line.speeds_mps), zone=zone)
+    line = travel.straight_line
+    straight = StraightLine(line.circuity, tuple(line.speeds_mps), zone=zone, exponent=line.distance_exponent or 1.0)
     return straight if roads is None else OnRoads(straight, roads)
 
 

@@ -35,32 +35,29 @@ def draw_waits(jobs: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
     return figure
 
 
-def draw_service(results: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
-    """Draw how many clients did not order and how requests ended, as means over seeds."""
-    figure = _create_figure("", "share")
-    outcomes = (
-        ("not_ordered_share", "did not order"),
-        ("service_rate", "completed"),
-        ("cancelled_share", "cancelled"),
-        ("expired_share", "expired"),
+def draw_intervals(differences: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
+    """Draw each measure's paired difference and its confidence interval, relative to the baseline's mean."""
+    figure = _create_figure(f"change from {labels[0]}", "")
+    rows = differences.filter(pl.col("baseline_mean") != 0).with_columns(
+        pl.col("difference", "low", "high") / pl.col("baseline_mean").abs()
     )
 
-    for index, label in enumerate(labels):
-        policy_rows = results.filter((pl.col("policy") == label) & (pl.col("family") == "service"))
-        names = []
-        means = []
-        for name, text in outcomes:
-            values = policy_rows.filter(pl.col("measure") == name)["value"].drop_nulls().to_numpy()
-            if values.size:
-                names.append(text)
-                means.append(float(values.mean()))
+    for index, label in enumerate(labels[1:], start=1):
+        own = rows.filter(policy=label)
+        figure.add_scatter(
+            x=own["difference"].to_list(),
+            y=[format_measure(name) for name in own["measure"]],
+            error_x={"array": (own["high"] - own["difference"]).to_list()},
+            name=label,
+            mode="markers",
+            orientation="h",
+            marker={"color": _get_colour(index), "size": 9},
+            showlegend=True,
+        )
 
-        completed = policy_rows.filter(measure="completed")["value"].to_numpy().mean()
-        counts = [f"{completed:,.0f} jobs" if name == "completed" else "" for name in names]
-        figure.add_bar(x=names, y=means, text=counts, name=label, marker_color=_get_colour(index))
-
-    figure.update_layout(barmode="group")
-    figure.update_yaxes(tickformat=".0%", rangemode="tozero")
+    figure.update_layout(scattermode="group", height=140 + 14 * (rows.height + rows["measure"].n_unique()))
+    figure.update_xaxes(tickformat="+~%", zeroline=True, rangemode="tozero")
+    figure.update_yaxes(autorange="reversed", automargin=True, showgrid=True)
     return figure
 
 
@@ -123,23 +120,6 @@ def draw_hours(couriers: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
         )
 
     figure.update_yaxes(tickformat=".0%")
-    return figure
-
-
-def draw_take_rate(results: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
-    """Draw the platform's share of the fares after tax: a dot for each seed, and a bar for the mean."""
-    figure = _create_figure("", "platform's share of fares")
-
-    for index, label in enumerate(labels):
-        by_seed = results.filter(policy=label, measure="Take rate: all")["value"].drop_nulls().to_numpy()
-        if by_seed.size:
-            figure.add_bar(x=[label], y=[float(by_seed.mean())], name=label, marker_color=_get_faint_colour(index))
-            figure.add_scatter(
-                x=[label] * by_seed.size, y=by_seed, mode="markers", marker_color=_get_colour(index), showlegend=False
-            )
-
-    figure.update_layout(showlegend=False)
-    figure.update_yaxes(tickformat=".1%")
     return figure
 
 

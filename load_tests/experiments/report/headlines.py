@@ -5,13 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 
 import jinja2
+import polars as pl
+import pyarrow as pa
 import pyarrow.compute as pc
 
 from dispatcher.core.formatting import pluralise
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import Experiment
 from load_tests.experiments.reactions import describe_reactions, find_varied_fields, list_caveats
-from load_tests.experiments.report.experiment_report import build_sections
+from load_tests.experiments.report.measure_rows import build_difference_rows, build_value_rows
 from services.analysis.page import Row, Section
 
 HEADLINES = (
@@ -19,6 +21,7 @@ HEADLINES = (
     "completed",
     "service_rate",
     "wait_mean_s",
+    "wait_p50_s",
     "wait_p90_s",
     "to_door_mean_s",
     "late_share",
@@ -26,7 +29,15 @@ HEADLINES = (
     "On-time rate: hit rate",
     "Hourly earnings, online: mean",
     "Utilisation: all",
+    "Unpaid time: all",
+    "Take rate: all",
     "Surge: share of jobs",
+)
+_IS_HEADLINE = pc.field("measure").isin(HEADLINES)
+DIFFERENCES_TEXT = (
+    "Means over seeds, and the mean of paired differences with its 95 % interval (Student's t). In bold: the interval"
+    " excludes zero. The table compares many measures, so about one in twenty of those that do not really differ is in"
+    " bold by chance. Shares differ by percentage points (pt)."
 )
 TEMPLATE = """
 {% macro tables(sections) %}{% for section in sections %}
@@ -48,28 +59,57 @@ TEMPLATE = """
 
 def format_headlines(experiment: Experiment, findings: Findings) -> str:
     """Return a table for each variant beside the baseline, and notes. A star marks an interval that excludes zero."""
-    tables = [format_table(section) for section in _build_main_sections(experiment, findings)]
+    tables = [format_table(section) for section in build_main_sections(experiment, findings)]
     return "\n\n".join([*tables, "\n".join(_build_notes(experiment, findings, "A star"))])
 
 
 def render_headlines_html(experiment: Experiment, findings: Findings) -> str:
     """Return the same tables as HTML, and all other measures in an element that the reader can open."""
     return jinja2.Template(TEMPLATE, autoescape=True).render(
-        main=_build_main_sections(experiment, findings),
+        main=build_main_sections(experiment, findings),
         notes=_build_notes(experiment, findings, "Bold type"),
         every=build_sections(findings, [variant.label for variant in experiment.variants]),
     )
 
 
-def _build_main_sections(experiment: Experiment, findings: Findings) -> list[Section]:
-    is_main = pc.field("measure").isin(HEADLINES)
-    results = findings.results.filter(is_main & pc.field("value").is_valid())
-    main = replace(findings, results=results, differences=findings.differences.filter(is_main))
+def format_run_headlines(title: str, results: pa.Table, currency: str) -> str:
+    """Return the headline table of a single run, such as a load test. ``results`` has the schema RESULTS."""
+    section = _build_value_section(title, results.filter(_IS_HEADLINE & pc.field("value").is_valid()), currency)
+    return format_table(_without_headings(replace(section, columns=("measure", "value"))))
 
+
+def build_main_sections(experiment: Experiment, findings: Findings) -> list[Section]:
+    """Return the tables of ``build_sections`` with only the headline measures."""
+    results = findings.results.filter(_IS_HEADLINE & pc.field("value").is_valid())
+    main = replace(findings, results=results, differences=findings.differences.filter(_IS_HEADLINE))
+    return list(map(_without_headings, build_sections(main, [variant.label for variant in experiment.variants])))
+
+
+def _without_headings(section: Section) -> Section:
+    return replace(section, rows=[row for row in section.rows if row.cells])
+
+
+def build_sections(findings: Findings, labels: list[str]) -> list[Section]:
+    """Return a table of differences for each policy, or of values if there is only one policy."""
+    baseline = labels[0]
+    if len(labels) == 1:
+        return [_build_value_section(baseline, findings.results, findings.currency)]
+
+    differences = pl.DataFrame(findings.differences)
     return [
-        replace(section, rows=[row for row in section.rows if row.cells])
-        for section in build_sections(main, [variant.label for variant in experiment.variants])
+        Section(
+            f"{label} compared with {baseline}",
+            DIFFERENCES_TEXT,
+            ("measure", baseline, label, "difference", "95 % interval"),
+            build_difference_rows(differences.filter(pl.col("policy") == label).to_dicts(), findings.currency),
+        )
+        for label in labels[1:]
     ]
+
+
+def _build_value_section(label: str, results: pa.Table, currency: str) -> Section:
+    means = pl.DataFrame(results).group_by("family", "measure", "unit", maintain_order=True).agg(pl.mean("value"))
+    return Section(label, "Means over seeds.", ("measure", label), build_value_rows(means.to_dicts(), currency))
 
 
 def _build_notes(experiment: Experiment, findings: Findings, mark: str) -> list[str]:

@@ -300,16 +300,24 @@ class CourierApp:
             if choices.follows_advice(
                 population.behaviour.couriers.advice, population.seed, self._shift.number, now_us
             ):
-                start_task(self._follow_nudge(notice.nudge), self._tasks)
+                centre = notice.nudge.centre
+                start_task(self._reposition(self._run.city.nearest(centre.latitude, centre.longitude)), self._tasks)
         elif notice.HasField("contest_by_time"):  # Only decisions about an account can be contested here.
             self._run.on_standing_decision(notice.decision_id, self._shift.courier_id)
             start_task(self._try_again(), self._tasks)
 
-    async def _follow_nudge(self, nudge: courier_pb.Nudge) -> None:
-        """Drive to an area with surge, unless there is something else to do."""
+    async def _return_home(self, free_s: float) -> None:
+        """Drive back to where the shift began, if the courier stays free for long enough."""
+        population = self._run.population
+        await self._run.clock.sleep_until(free_s + population.behaviour.couriers.idle.after_s * population.pace)
+        if self._free_s == free_s:
+            await self._reposition(self._shift.home)
+
+    async def _reposition(self, point: CityPoint) -> None:
+        """Drive to a point, unless there is something else to do."""
         if not self._plan and (self._driving is None or self._driving.done()):
             self._driving = asyncio.current_task()
-            await self._drive_to(self._run.city.nearest(nudge.centre.latitude, nudge.centre.longitude))
+            await self._drive_to(point)
             if self._plan:
                 await self._follow_plan()
 
@@ -332,6 +340,8 @@ class CourierApp:
             self._clients.rate_and_tip(job, self._shift.number)
             if not self._jobs:
                 self._free_s = self._run.clock.seconds()
+                if self._run.population.behaviour.couriers.idle.model == "return":
+                    start_task(self._return_home(self._free_s), self._tasks)
 
     def _update_plan(self, courier: courier_pb.Courier) -> None:
         if courier.state == courier_pb.COURIER_STATE_OFFLINE:
@@ -425,10 +435,10 @@ class CourierApp:
         population = self._run.population
         seconds = city.leg(start, end, self._run.to_day_us(now) / SECOND).seconds * self._pace
         if stop is not None and request is not None:
-            if request.trip_us and self._picked_up_id == stop.job_id and not self._shift.profile.speed_mps:
-                seconds = request.trip_us / SECOND
             legs = population.behaviour.couriers.legs
             seconds *= choices.draw_leg_factor(legs, population.seed, request.number, stop.purpose, stop.stop_id)
+            if request.trip_us and self._picked_up_id == stop.job_id and not self._shift.profile.speed_mps:
+                seconds = request.trip_us / SECOND
 
         self._picked_up_id = ""
         self._drive = Drive(start, end, now, now + seconds * population.pace)

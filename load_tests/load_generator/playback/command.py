@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Sequence
+from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Annotated, Any
 
 import typer
@@ -16,7 +17,11 @@ from rich.table import Table
 from dispatcher import policy as policies
 from dispatcher.log.ack_log import write_ack_log
 from gig.client import CallError
+from load_tests.experiments.comparison import build_results_table
+from load_tests.experiments.report.headlines import format_run_headlines
+from load_tests.experiments.runs import LOG_FILE
 from load_tests.load_generator.people.tokens import Wallet
+from load_tests.load_generator.playback.results import export_log, measure_log, prepare_trace_flags
 from load_tests.load_generator.playback.runner import LoadPlan, LoadResult, check_playable, describe_speeds, run_load
 from load_tests.load_generator.playback.rush_hour import ServerWatch, build_rush_hour, describe_usage
 from load_tests.load_generator.processes.server import ServerFailed, running_server
@@ -113,7 +118,7 @@ def _print_summary(summary: dict[str, Any]) -> None:
     console = Console()
     title = f"{summary['trace']} on {summary['target']}"
     table = Table(box=None, title=f"{title}: latency in ms, from when a call was due")
-    table.add_column("")
+    table.add_column("", no_wrap=True)
     for heading in COLUMNS.values():
         table.add_column(heading, justify="right")
 
@@ -137,6 +142,10 @@ def _describe_summary(summary: dict[str, Any]) -> list[str]:
         f"{summary['faults']:,} of {summary['calls']:,} calls failed, {summary['refused_calls']:,} were refused. The"
         f" budget for both is {summary['error_budget']:.3%}.",
     ]
+
+    errors = sum(sum(method["errors"].values()) for method in summary["methods"].values())
+    if too_late := errors - summary["faults"] - summary["refused_calls"]:
+        sentences.append(f"{too_late:,} calls came too late for their offer or job. A lower --speed avoids this.")
 
     if summary["speed"] != summary["clock_speed"]:
         sentences.append(describe_speeds(summary["clock_speed"], summary["speed"]))
@@ -259,9 +268,14 @@ BehaviourName = Annotated[str, typer.Option(help="Behaviour model: a preset or a
 Seed = Annotated[int, typer.Option(min=0, help="Random seed.")]
 Out = Annotated[
     Path | None,
-    typer.Option(help="Output directory for load.json (histograms) and journal.jsonl (all acknowledgements)."),
+    typer.Option(
+        help="Output directory for load.json (results and histograms), journal.jsonl (all acknowledgements) and, "
+        "for a new server, its event log."
+    ),
 ]
-PolicyName = Annotated[str, typer.Option(help="Policy for the new server: a preset or a TOML file.")]
+PolicyName = Annotated[
+    str | None, typer.Option(help="Policy for the new server: a preset or a TOML file.", show_default=policies.DEFAULT)
+]
 
 
 @options.with_stored_log()
@@ -277,7 +291,7 @@ def load(
     behaviour: BehaviourName = "lively+live",
     seed: Seed = 1,
     out: Out = None,
-    policy: PolicyName = policies.DEFAULT,
+    policy: PolicyName = None,
     format_name: FormatName = None,
     zones: Zones = None,
     since: Since = None,
@@ -290,10 +304,27 @@ def load(
     request was scheduled to be sent.
 
     The event log is checked after the run, which requires --database-url or --data-dir if you target an existing
-    server. Exits with code 1 if too many requests failed, a job was lost or duplicated, or the log is inconsistent.
+    server. With --out, a new server's log is kept and summarised like a replay. Exits with code 1 if too many requests
+    failed, a job was lost or duplicated, or the log is inconsistent.
     """
-    if rush_hour and (trace or target):
-        fail("--rush-hour has its own trace and server: leave out --trace and --target", USAGE)
+    server_flags = {name: settings.origin(name) == "flag" for name in ("database_url", "data_dir", "market")}
+    if rush_hour:
+        given = {
+            "trace": trace,
+            "target": target,
+            "format": format_name,
+            "zones": zones,
+            "since": since,
+            "until": until,
+        }
+        _reject_options(given, "--rush-hour has its own trace and server")
+    if target:
+        _reject_options({"policy": policy}, "the server at --target has its own policy")
+    else:
+        _reject_options(
+            server_flags | {"key": key}, "without --target, a temporary server is used; --out keeps its log"
+        )
+
     if speed is None:
         speed = 1.0 if rush_hour else 10.0
 
@@ -328,18 +359,32 @@ def load(
             riders_watch=bool(rush_hour),
         )
 
-        has_log_flag = "flag" in (settings.origin("database_url"), settings.origin("data_dir"))
-        result, violations = _run(plan, policy, settings if has_log_flag else None, is_rush_hour=bool(rush_hour))
+        if out is not None:
+            out.mkdir(parents=True, exist_ok=True)
+        if target:
+            has_log = server_flags["database_url"] or server_flags["data_dir"]
+            result, violations = _run(plan, _run_on_target(plan, settings if has_log else None))
+        else:
+            work = _run_on_new_server(plan, policy or policies.DEFAULT, out, is_rush_hour=bool(rush_hour))
+            result, violations = _run(plan, work)
 
     summary = _summarise_run(plan, result, violations) | {"error_budget": ERROR_BUDGET}
     summary["ids_mapped"] = asdict(mapped_ids) if mapped_ids else None
     summary["wrong"] = find_problems(summary)
 
+    outcome = measure_log(out / LOG_FILE) if out is not None and not target else None
+    summary["outcome"] = outcome
+
     if out is not None:
-        out.mkdir(parents=True, exist_ok=True)
         (out / "load.json").write_text(json.dumps(summary, indent=2) + "\n", "utf-8")
         write_ack_log(out / "journal.jsonl", result.acks.lines())
     _show(summary, out, as_json)
+
+
+def _reject_options(given: Mapping[str, object], reason: str) -> None:
+    """Exit with a usage error if any of these options, which would have no effect, has a value."""
+    if names := [f"--{name.replace('_', '-')}" for name, value in given.items() if value]:
+        fail(f"{reason}: leave out {' and '.join(names)}", USAGE)
 
 
 def _say(sentence: str) -> None:
@@ -352,6 +397,10 @@ def _show(summary: dict[str, Any], out: Path | None, as_json: bool) -> None:
         print(json.dumps({name: value for name, value in summary.items() if name != "histograms"}))
     else:
         _print_summary(summary)
+        if out is not None and (outcome := summary["outcome"]):
+            table = format_run_headlines("Results, as in a replay", build_results_table([outcome]), outcome["currency"])
+            typer.echo(f"\n{table}\n\nJobs that were still in progress at the end are missing from these results.")
+            typer.echo(f"Event log, for gig audit and gig tables: {out / LOG_FILE}")
         if out is not None:
             typer.echo(f"Histograms: {out / 'load.json'}")
 
@@ -361,9 +410,10 @@ def _show(summary: dict[str, Any], out: Path | None, as_json: bool) -> None:
         raise typer.Exit(FAILED)
 
 
-def _run(
-    plan: LoadPlan, policy: str, log_settings: Settings | None, *, is_rush_hour: bool
-) -> tuple[LoadResult, list[str] | None]:
+Run = Coroutine[Any, Any, tuple[LoadResult, list[str] | None]]
+
+
+def _run(plan: LoadPlan, work: Run) -> tuple[LoadResult, list[str] | None]:
     """Run the plan, and return its result and the violations of the log; None if the log is not available.
 
     Exits with code 1 if the server does not start or cannot be reached.
@@ -371,9 +421,7 @@ def _run(
     try:
         # The generator's own collection pauses would be measured as the server's latency.
         with rare_collections():
-            if plan.target:
-                return run_process(_run_on_target(plan, log_settings))
-            return run_process(_run_on_new_server(plan, policy, is_rush_hour=is_rush_hour))
+            return run_process(work)
     except CallError as error:
         fail(f"{plan.target}: {error.code.name}: {error}; does a server run there?", FAILED)
     except ServerFailed as error:
@@ -390,19 +438,24 @@ async def _run_on_target(plan: LoadPlan, log_settings: Settings | None) -> tuple
     return result, verification.first_violations
 
 
-async def _run_on_new_server(plan: LoadPlan, policy: str, *, is_rush_hour: bool) -> tuple[LoadResult, list[str] | None]:
-    flags = ("--market", MARKET, "--policy", policy, "--clock-speed", f"{plan.speed:g}")
-    async with running_server(*flags) as server:
-        server_plan = replace(plan, target=server.target, wallet=server.wallet)
-        if is_rush_hour:
-            watch = ServerWatch(server, plan.speed, plan.limit_s, _say)
-            result = await run_load(server_plan, _say, until=watch.measure)
-            result = replace(result, usage=watch.summarise())
-        else:
-            with progress_bar(f"Playing {plan.day.trace.metadata.name}") as report:
-                result = await run_load(server_plan, _say, report)
-        await server.stop()
+async def _run_on_new_server(
+    plan: LoadPlan, policy: str, out: Path | None, *, is_rush_hour: bool
+) -> tuple[LoadResult, list[str] | None]:
+    with TemporaryDirectory() as folder:
+        flags = ["--policy", policy] if is_rush_hour else prepare_trace_flags(policy, plan.day, Path(folder))
+        async with running_server("--market", MARKET, "--clock-speed", f"{plan.speed:g}", *flags) as server:
+            server_plan = replace(plan, target=server.target, wallet=server.wallet)
+            if is_rush_hour:
+                watch = ServerWatch(server, plan.speed, plan.limit_s, _say)
+                result = await run_load(server_plan, _say, until=watch.measure)
+                result = replace(result, usage=watch.summarise())
+            else:
+                with progress_bar(f"Playing {plan.day.trace.metadata.name}") as report:
+                    result = await run_load(server_plan, _say, report)
+            await server.stop()
 
-        log_settings = resolve({"data_dir": server.data_dir, "market": MARKET})
-        verification = await verify_stored(log_settings, result.acks.lines())
-        return result, verification.first_violations
+            log_settings = resolve({"data_dir": server.data_dir, "market": MARKET})
+            if out is not None:
+                await export_log(log_settings, out / LOG_FILE)
+            verification = await verify_stored(log_settings, result.acks.lines())
+            return result, verification.first_violations

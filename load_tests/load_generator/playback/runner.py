@@ -173,6 +173,8 @@ REPORT_EVERY_S = 0.5
 MAX_POSITION_AGE_S = 200.0
 # The trace seconds that live jobs get to end after the last request.
 TAIL_S = 1_200.0
+# The same for a run without a time limit, whose results should include the longest jobs.
+LONG_TAIL_S = 7_200.0
 # Extra couriers who go online in each wall-clock second.
 ARRIVALS_PER_S = 100
 
@@ -221,13 +223,7 @@ class LoadResult:
 def check_playable(behaviour: Behaviour) -> None:
     """Raise TraceError with the names of the settings that simulated apps cannot play."""
     couriers = behaviour.couriers
-    is_set = {
-        "couriers.idle.model": couriers.idle.model != "stand",
-        "couriers.repositioning.share": couriers.repositioning.share > 0,
-        "couriers.outside_work.share": couriers.outside_work.share > 0,
-        "couriers.supply": couriers.supply is not None,
-    }
-    if names := [name for name in is_set if is_set[name]]:
+    if names := couriers.find_replay_only():
         advice = "use a behaviour without that" if couriers.supply else "add +live to --behaviour to turn that off"
         raise TraceError(f"behaviour {behaviour.name}: only a replay can play {', '.join(names)}: {advice}")
 
@@ -324,7 +320,7 @@ async def _play(plan: LoadPlan, load: LoadScenario, say: Callable[[str], None]) 
     await load.until_placed(plan.limit_s)
     await load.until_responded()
 
-    tail_s = min(TAIL_S / plan.speed, plan.limit_s or float("inf"))
+    tail_s = min(TAIL_S / plan.speed, plan.limit_s) if plan.limit_s else LONG_TAIL_S / plan.speed
     say(f"Placed {len(load.run.acks.placed):,} jobs. Waiting up to {tail_s:.4g} s for those in progress.")
     await load.until_quiet(load.clock.seconds() + tail_s * load.clock.speed)
 
@@ -341,7 +337,7 @@ def build_shifts(day: Day, run: RunContext) -> list[Shift]:
             profile=build_profile(day, run.population.policy, row),
             begins_s=run.to_market_s(roster.online_us[row]),
             leaves_s=run.to_market_s(roster.offline_us[row]),
-            closes_s=run.to_market_s(roster.offline_us[row]) + TAIL_S * run.population.pace,
+            closes_s=run.to_market_s(roster.offline_us[row]) + LONG_TAIL_S * run.population.pace,
         )
         for row in range(len(roster))
     ]

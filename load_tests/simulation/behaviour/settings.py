@@ -192,7 +192,7 @@ class Boarding(Model):
 
 
 class Legs(Model):
-    """How long a leg to a stop really takes: the usual time x a lognormal factor.
+    """How long a leg to a stop really takes: the usual time x a lognormal factor. Recorded trips keep their duration.
 
     Attributes:
         median: The factor's median. With 1.2, legs typically take 20 % longer than the market's travel model says.
@@ -290,6 +290,16 @@ class Couriers(Model):
     supply: Supply | None = None
     traits: Traits = Traits()
     ratings: StarShares = StarShares()
+
+    def find_replay_only(self) -> list[str]:
+        """Return the settings in use that only a replay can simulate, and the apps of a load test cannot."""
+        is_set = {
+            "couriers.idle.model": self.idle.model == "retrace",
+            "couriers.repositioning.share": self.repositioning.share > 0,
+            "couriers.outside_work.share": self.outside_work.share > 0,
+            "couriers.supply": self.supply is not None,
+        }
+        return [name for name in is_set if is_set[name]]
 
 
 class Clients(Model):

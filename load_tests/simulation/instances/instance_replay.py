@@ -20,12 +20,10 @@ from dispatcher.measures import Measures, Reading
 from dispatcher.measures.report import compute_reading, serialise_reading
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.events_pb2 import Event
-from load_tests.simulation.instances import cargo_check, mdrp_check, meal_days
-from load_tests.simulation.instances import mdrp as mdrp_summary
+from load_tests.simulation.instances import cargo_check, meal_days
 from load_tests.simulation.instances.cargo import CargoSimulation, read_routes, summarise, write_routes
 from load_tests.simulation.instances.cargo_check import apply_cargo_rules, get_limits
-from load_tests.simulation.instances.mdrp import MdrpSimulation, apply_instance_rules, write_solution
-from load_tests.traces import cargo, mdrp
+from load_tests.traces import cargo
 from load_tests.traces.reading import read_trace
 from services.cli.failures import FAILED
 from services.cli.output import print_table
@@ -102,20 +100,6 @@ def show_result(result: Result, out: Path, as_json: bool) -> None:
         raise typer.Exit(FAILED)
 
 
-def _replay_mdrp(task: Task) -> Result:
-    instance = mdrp.read_instance(task.path)
-    with progress_bar(f"Replaying {instance.name}") as report:
-        day = MdrpSimulation(instance, apply_instance_rules(task.policy, instance.parameters)).run(report)
-
-    write_solution(day, task.out)
-    _write_log(day.events, task.out)
-
-    violations = mdrp_check.find_violations(instance, mdrp_check.read_solution(task.out))
-    _, ledger_errors = check_ledger(day.events)
-    verdict = {"feasible": not violations, "violations": len(violations), "ledger_faults": len(ledger_errors)}
-    return {**verdict, **mdrp_summary.summarise(day)}, [*violations, *ledger_errors]
-
-
 def _replay_cargo(task: Task) -> Result:
     instance = cargo.read_instance(task.path)
     policy = apply_cargo_rules(task.policy, instance.network)
@@ -173,7 +157,6 @@ def _write_measures(reading: Reading, out: Path) -> None:
 
 # By the name of the trace format.
 INSTANCE_FORMATS = {
-    "mdrp": InstanceFormat("mdrp", _replay_mdrp),
     "cargo": InstanceFormat("cargo-pooled", _replay_cargo),
     "eleme": InstanceFormat("delivery", partial(_replay_judged, "eleme")),
     "rappi": InstanceFormat("delivery", partial(_replay_judged, "rappi")),

@@ -9,7 +9,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from dispatcher.core.times import DAY_US, MINUTE_US, SECOND
+from dispatcher.core.times import DAY_US, HOUR_US, MINUTE_US, SECOND
 from geo.travel.models import TravelTime
 from geo.travel.roads.table import RoadTable
 from geo.units import Ints
@@ -41,6 +41,8 @@ MAX_BOOKING_US = 90 * DAY_US
 # Drawn shifts assume that a booking needs a courier from this long before its pickup.
 BOOKING_LEAD_US = 30 * MINUTE_US
 KINDS = {"ride": types_pb.JOB_KIND_RIDE, "delivery": types_pb.JOB_KIND_DELIVERY}
+# A longer time before a recorded pickup is an error, or a booking that the trace does not mark.
+MAX_LEAD_US = 2 * HOUR_US
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -227,7 +229,7 @@ def build_modelled_roster(model: Shifts, seed: int, trace: Trace, travel: Travel
         return draw_roster(model, seed, build_demand_columns(trace, travel))
 
     start_us = compute_due_us(trace)
-    end_us = start_us + _estimate_trips_us(trace, travel)
+    end_us = start_us + _estimate_leads_us(trace, start_us) + _estimate_trips_us(trace, travel)
     order = np.argsort(start_us, kind="stable")
     places = get_places(trace.requests)
     persons = trace.requests["persons"].to_numpy()
@@ -258,6 +260,17 @@ def compute_due_us(trace: Trace) -> Ints:
     booked_us = np.where(pickup_us == MISSING_US, to_utc_us(trace.requests["dropoff_after"]), pickup_us)
     due_us = np.maximum(request_us, booked_us)
     return np.where(due_us - request_us > MAX_BOOKING_US, request_us, due_us)
+
+
+def _estimate_leads_us(trace: Trace, due_us: Ints) -> Ints:
+    """Return how long each job occupies a courier before its pickup: as recorded, or else the median of the others."""
+    pickup_us = to_utc_us(trace.requests["recorded_pickup_time"])
+    is_recorded = (pickup_us != MISSING_US) & (pickup_us <= due_us + MAX_LEAD_US)
+    leads_us = np.maximum(pickup_us[is_recorded] - due_us[is_recorded], 0)
+
+    estimates_us = np.full(due_us.size, np.median(leads_us) if leads_us.size else 0, np.int64)
+    estimates_us[is_recorded] = leads_us
+    return estimates_us
 
 
 def _estimate_trips_us(trace: Trace, travel: TravelTime) -> Ints:

@@ -34,6 +34,8 @@ JOBS = pa.schema(
         ("state", pa.string()),
         ("request_time", TIME),
         ("assign_time", TIME),
+        # When the courier reached the pickup.
+        ("arrive_time", TIME),
         ("pickup_time", TIME),
         ("end_time", TIME),
         ("offers", pa.int32()),
@@ -183,6 +185,7 @@ class Record:
             state,
             timestamp_us(job.place_time),
             timestamp_us(job.assign_time) if job.HasField("assign_time") else None,
+            timestamp_us(pickup.arrive_time) or None,
             timestamp_us(pickup.end_time) if pickup.HasField("end_time") else None,
             timestamp_us(job.end_time),
             job.offers_made,

@@ -173,6 +173,8 @@ def count_couriers_needed(model: Shifts, demand: DemandColumns) -> int:
 CAR_SEATS = 4
 # Between two shifts, a courier has at least this long to get to where the next one begins.
 MIN_BREAK_US = HOUR_US
+# A shift begins at the drop-off of a trip that starts within this time of its first one.
+START_WINDOW_US = 30 * MINUTE_US
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,7 +192,7 @@ class Trips:
 
 
 def infer_roster(model: Chains, trips: Trips, travel: TravelTime) -> Roster:
-    """Return one shift for each chain of trips. It begins at the first pickup, in a van if a party needs one."""
+    """Return one shift for each chain of trips. It begins near the first pickup, in a van if a party needs one."""
     chain = find_chains(model, trips, travel)
     _, first_trip = np.unique(chain, return_index=True)
     end_us = np.zeros(first_trip.size, np.int64)
@@ -198,19 +200,40 @@ def infer_roster(model: Chains, trips: Trips, travel: TravelTime) -> Roster:
     np.maximum.at(end_us, chain, trips.end_us)
     np.maximum.at(max_persons, chain, trips.persons)
 
+    starts = np.array([_find_start(model, trips, travel, row) for row in first_trip.tolist()])
     margin_us = round(model.margin_minutes * MINUTE_US)
     shifts = Roster(
         courier_ids=[f"courier-{number + 1}" for number in range(first_trip.size)],
         online_us=np.maximum(trips.start_us[first_trip] - margin_us, 0).tolist(),
         offline_us=(end_us + margin_us).tolist(),
-        latitude=trips.places[first_trip, 0].tolist(),
-        longitude=trips.places[first_trip, 1].tolist(),
+        latitude=starts[:, 0].tolist(),
+        longitude=starts[:, 1].tolist(),
         vehicles=[
             types_pb.VEHICLE_TYPE_VAN if party > CAR_SEATS else types_pb.VEHICLE_TYPE_CAR
             for party in max_persons.tolist()
         ],
     )
     return _reuse_couriers(shifts, model.shifts_per_courier)
+
+
+def _find_start(model: Chains, trips: Trips, travel: TravelTime, row: int) -> Floats:
+    """Return the drop-off nearest to a trip's pickup. Free couriers wait at such places, not at a client's door.
+
+    If it is too far to drive, return a point on the way that takes half the longest drive.
+    """
+    first, end = np.searchsorted(trips.start_us, trips.start_us[row] + np.array([-START_WINDOW_US, START_WINDOW_US]))
+    dropoffs = trips.places[first:end, 2:]
+    pickup = trips.places[row, :2]
+    distances = np.linalg.norm(travel.embed(*dropoffs.T) - travel.embed(*pickup[:, None]), axis=1)
+    nearest: Floats = dropoffs[distances.argmin()]
+
+    longest_s = model.longest_drive_minutes * 60
+    at_s = trips.start_us[row] / SECOND
+    if distances.min() <= travel.radius(longest_s, at_s):
+        return nearest
+
+    on_the_way: Floats = pickup + (nearest - pickup) * travel.radius(longest_s / 2, at_s) / distances.min()
+    return on_the_way
 
 
 def _reuse_couriers(shifts: Roster, shifts_per_courier: float) -> Roster:

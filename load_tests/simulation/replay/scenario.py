@@ -62,6 +62,8 @@ def adapt_policy(
         adapted.travel.straight_line.CopyFrom(
             policy_pb.StraightLineTravel(circuity=travel.circuity, speeds_mps=travel.speeds_mps)
         )
+        if travel.exponent != 1:
+            adapted.travel.straight_line.distance_exponent = travel.exponent
     elif isinstance(travel, SimulatedRoads) and not own_travel:
         adapted.travel.roads.CopyFrom(
             policy_pb.RoadTravel(network=travel.roads.name, speed_factors=travel.hourly.speed_factors)

@@ -325,7 +325,7 @@ class TraceReplay(Simulation):
 
         latitude, longitude = self._get_position(stop)
         courier.stand(*courier.position_at(now))
-        seconds = self._compute_trip_s(courier, stop, latitude, longitude, now) * self._draw_leg_factor(stop)
+        seconds = self._compute_trip_s(courier, stop, latitude, longitude, now)
         courier.leave_for(stop, latitude, longitude, now, now + round(seconds * SECOND))
 
         if self._offers_en_route:
@@ -350,7 +350,7 @@ class TraceReplay(Simulation):
         is_direct = courier.came_from == (row, PICKUP) and stop.purpose != PICKUP
         if is_direct and recorded_us and not self._records[courier.courier_id].profile.speed_mps:
             return recorded_us / SECOND
-        return self._compute_leg_s(courier, latitude, longitude, now)
+        return self._compute_leg_s(courier, latitude, longitude, now) * self._draw_leg_factor(stop)
 
     def _compute_leg_s(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> float:
         """Return how long a courier drives to a position, on their routes and at their pace."""

@@ -11,13 +11,15 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from dispatcher.core.times import SECOND
+from dispatcher.core.times import HOUR_US, SECOND
 from geo.travel.fitting import (
     MAX_TRIP_M,
     MIN_TRIP_M,
     Trips,
     are_plausible,
+    find_hour_warnings,
     fit_hourly_factors,
+    fit_straight_line,
     interquartile_ratio,
     remove_implausible,
 )
@@ -38,7 +40,7 @@ from load_tests.traces.errors import TraceError
 from load_tests.traces.reading import Trace
 from load_tests.traces.source import CIRCUITY, SPEED_MPS
 
-# An hour of the day needs at least this many trips to get its own speed.
+# A fit needs at least this many trips.
 MIN_TRIPS = 50
 # Streets are at most this many times longer than the straight line.
 MAX_CIRCUITY = 3.0
@@ -66,8 +68,7 @@ class RecordedTrips:
 def build_travel_model(trace: Trace) -> TravelTime:
     """Return the travel model of the trace's plane or judge, or one fitted to its recorded trips.
 
-    Circuity is the ratio of recorded to great-circle distance. Each hour's speed is the ratio of distance to time. Both
-    come from the middle half of the plausible trips (see ``geo.travel.fitting``).
+    Circuity is the ratio of recorded to great-circle distance. See ``geo.travel.fitting`` for the rest.
     """
     plane = trace.metadata.plane
     if plane is not None:
@@ -83,7 +84,7 @@ def build_travel_model(trace: Trace) -> TravelTime:
     if judge is not None:
         return StraightLine(judge.circuity * judge.earth_radius_m / EARTH_RADIUS_M, (speed,))
 
-    fitted = fit_straight_line(get_recorded_trips(get_direct_requests(trace)))
+    fitted = fit_recorded_trips(get_recorded_trips(get_direct_requests(trace)))
     return StraightLine(fitted.circuity, (speed,)) if has_default_speed(fitted) else fitted
 
 
@@ -121,8 +122,8 @@ def get_recorded_trips(requests: pa.Table) -> RecordedTrips:
     )
 
 
-def fit_straight_line(trips: RecordedTrips) -> StraightLine:
-    """Return a model with the trips' circuity and hourly speeds, or with usual values if there are few trips."""
+def fit_recorded_trips(trips: RecordedTrips) -> StraightLine:
+    """Return a model with the trips' circuity, exponent and speeds, or with usual values if there are few trips."""
     has_distance = ~np.isnan(trips.metres)
     has_times = ~np.isnan(trips.seconds)
 
@@ -135,27 +136,28 @@ def fit_straight_line(trips: RecordedTrips) -> StraightLine:
         ratio = interquartile_ratio(trips.metres[fits_circuity], trips.straight_m[fits_circuity])
         circuity = min(max(ratio, 1.0), MAX_CIRCUITY)
 
-    driven_m = np.where(has_distance, trips.metres, trips.straight_m * circuity)
-    usable = has_times & are_plausible(driven_m, trips.seconds)
+    usable = in_range & are_plausible(trips.straight_m * circuity, trips.seconds)
     if usable.sum() < MIN_TRIPS:
         return StraightLine(circuity, (SPEED_MPS,))
+    return fit_straight_line(trips.straight_m[usable], trips.seconds[usable], trips.hour[usable], circuity)
 
-    overall_mps = interquartile_ratio(driven_m[usable], trips.seconds[usable])
-    speeds = [_fit_speed(driven_m, trips.seconds, usable & (trips.hour == hour), overall_mps) for hour in range(HOURS)]
-    return StraightLine(circuity, tuple(speeds))
+
+def find_unfitted_hours(training: Trace, trace: Trace) -> list[str]:
+    """Return a warning if a trace has requests in hours for which ``training`` has no recorded trip."""
+    trips = get_recorded_trips(get_direct_requests(training))
+    used = trace.requests
+    departures_us = np.maximum(to_utc_us(used["request_time"]), to_utc_us(used["recorded_pickup_time"]))
+    departures_us = np.maximum(departures_us, to_utc_us(used["pickup_after"]))
+    fitted_hours = trips.hour[~np.isnan(trips.seconds)]
+    if fitted_hours.size < MIN_TRIPS or trace.metadata.instance_set:
+        return []
+    return find_hour_warnings(fitted_hours, departures_us // HOUR_US % HOURS)
 
 
 def has_default_speed(travel: TravelTime) -> bool:
     """Return whether a trace's travel model has the speed of city traffic, for lack of recorded trips."""
     line = travel.without_route if isinstance(travel, SimulatedRoads) else travel
     return isinstance(line, StraightLine) and line.speeds_mps == (SPEED_MPS,)
-
-
-def _fit_speed(driven_m: Floats, seconds: Floats, rows: Bools, overall_mps: float) -> float:
-    """Return the speed of the trips in these rows, or the overall speed if there are few."""
-    if rows.sum() < MIN_TRIPS:
-        return overall_mps
-    return interquartile_ratio(driven_m[rows], seconds[rows])
 
 
 # --- On a road network

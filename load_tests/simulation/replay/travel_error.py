@@ -8,12 +8,13 @@ import numpy as np
 import pyarrow as pa
 
 from geo.travel.fitting import are_plausible, fit_hourly_factors, predict_seconds
+from geo.travel.models import stretch
 from geo.travel.roads.table import RoadTable
 from geo.units import Floats
 from load_tests.simulation.replay.travel import (
     MIN_TRIPS,
     RecordedTrips,
-    fit_straight_line,
+    fit_recorded_trips,
     get_direct_requests,
     get_recorded_trips,
     sample_trips_inside,
@@ -74,7 +75,7 @@ def measure_held_out_error(trips: RecordedTrips) -> TravelError | None:
     if is_test.sum() < MIN_TRIPS:
         return None
 
-    model = fit_straight_line(
+    model = fit_recorded_trips(
         RecordedTrips(
             straight_m=trips.straight_m[~held_out],
             metres=trips.metres[~held_out],
@@ -83,7 +84,7 @@ def measure_held_out_error(trips: RecordedTrips) -> TravelError | None:
         )
     )
     speeds = np.array(model.speeds_mps)[trips.hour[is_test] % len(model.speeds_mps)]
-    estimated_s = trips.straight_m[is_test] * model.circuity / speeds
+    estimated_s = stretch(trips.straight_m[is_test] * model.circuity, model.exponent) / speeds
     return _summarise_errors(estimated_s, trips.seconds[is_test], on_roads=False)
 
 

@@ -21,6 +21,7 @@ from dispatcher.market.queries.logged_trips import extract_trips
 from dispatcher.market.state.travel_models import build_travel_model
 from geo.travel.fitting import (
     Trips,
+    find_hour_warnings,
     fit_hourly_factors,
     fit_straight_line,
     measure_errors,
@@ -28,13 +29,13 @@ from geo.travel.fitting import (
     remove_implausible,
     split,
 )
-from geo.travel.models import HOURS, Profile, TravelTime
+from geo.travel.models import HOURS, Profile, StraightLine, TravelTime
 from geo.travel.roads.building import BuiltTable
 from geo.travel.roads.table import RoadTable
 from geo.units import Floats
 from gig.v1 import policy_pb2 as policy_pb
 from services.cli import options
-from services.cli.failures import FAILED, USAGE, exit_on_error, fail
+from services.cli.failures import FAILED, USAGE, exit_on_error, fail, warn
 from services.cli.output import print_table
 from services.local.roads import get_default_network_path, open_roads, prepare
 from services.runtime.progress import progress_bar
@@ -102,24 +103,28 @@ def fit(
     fits an hourly speed factor for the network. Hours use the time zone of the last policy in the log.
     """
     trips, policy = _read_trips(log)
-    straight_line = fit_straight_line(trips, _get_circuity(policy))
+    for warning in find_hour_warnings(trips.hour, np.arange(HOURS), trips.zone):
+        warn(warning)
+
+    straight_line = _fit_straight_line(trips, policy)
     networks = _open_networks(settings)
     rows = _evaluate_models(trips, policy, networks)
     factors = {name: list(_fit_speed_factors(network, trips)) for name, network in networks.items()}
     speeds = [round(speed, 3) for speed in straight_line.speeds_mps]
+    fields = {"circuity": straight_line.circuity, "distance_exponent": straight_line.exponent, "speeds_mps": speeds}
 
     if as_json:
         road_fits = [{"network": name, "speed_factors": hours} for name, hours in factors.items()]
         summary = {
             "trips": len(trips),
-            "straight_line": {"circuity": straight_line.circuity, "speeds_mps": speeds},
+            "straight_line": fields,
             "roads": road_fits[0] if road_fits else None,
             "held_out": rows,
         }
         print(json.dumps(summary))
         return
 
-    parameters = f"circuity = {straight_line.circuity:g}\nspeeds_mps = {speeds}"
+    parameters = "\n".join(f"{name} = {value}" for name, value in fields.items())
     typer.echo(f"# From {len(trips)} trips. Use either this:\n[travel.straight_line]\n{parameters}\n")
     for name, hours in factors.items():
         typer.echo(f"# or this:\n[travel.roads]\nnetwork = {json.dumps(name)}\nspeed_factors = {hours}\n")
@@ -212,11 +217,9 @@ def _read_trips(log: Path) -> tuple[Trips, policy_pb.Policy]:
     return plausible, policy
 
 
-def _get_circuity(policy: policy_pb.Policy) -> float:
-    """Return the policy's circuity, or TYPICAL_CIRCUITY if it has none."""
-    if policy.travel.HasField("straight_line"):
-        return float(policy.travel.straight_line.circuity)
-    return TYPICAL_CIRCUITY
+def _fit_straight_line(trips: Trips, policy: policy_pb.Policy) -> StraightLine:
+    circuity = policy.travel.straight_line.circuity or TYPICAL_CIRCUITY
+    return fit_straight_line(trips.straight_m, trips.duration_s, trips.hour, circuity, trips.zone)
 
 
 def _evaluate_models(
@@ -229,7 +232,7 @@ def _evaluate_models(
     Trips for which a road network has no route are excluded from the test of every model.
     """
     train, test = split(trips, TEST_SHARE)
-    straight_line = fit_straight_line(train, _get_circuity(policy))
+    straight_line = _fit_straight_line(train, policy)
     models: dict[str, TravelTime] = {}
     if policy.travel.HasField("straight_line"):
         models["the log's policy"] = build_travel_model(policy, trips.zone)

@@ -11,7 +11,7 @@ from geo.travel.models import Planar, StraightLine
 
 LAT = st.floats(-89, 89)
 LNG = st.floats(-180, 180)
-MODELS = [StraightLine(1.3, (5.5,)), Planar(320.0, 60.0)]
+MODELS = [StraightLine(1.3, (5.5,)), StraightLine(1.3, (5.5,), exponent=0.55), Planar(320.0, 60.0)]
 
 
 def test_paris_to_london_is_344_km() -> None:
@@ -31,7 +31,7 @@ def test_the_plane_rounds_up_to_a_minute() -> None:
     assert (metres, seconds) == (321.0, 120.0)
 
 
-@pytest.mark.parametrize("model", MODELS, ids=["great circle", "plane"])
+@pytest.mark.parametrize("model", MODELS, ids=["great circle", "power law", "plane"])
 @given(a=LAT, b=LNG, c=LAT, d=LNG)
 def test_one_leg_is_the_same_as_many(model, a, b, c, d) -> None:
     many = model.legs(np.array([a]), np.array([b]), np.array([c]), np.array([d]), 0.0)
@@ -39,7 +39,7 @@ def test_one_leg_is_the_same_as_many(model, a, b, c, d) -> None:
     assert [float(many[0][0]), float(many[1][0])] == pytest.approx(one, rel=1e-9, abs=1e-6)
 
 
-@pytest.mark.parametrize("model", MODELS, ids=["great circle", "plane"])
+@pytest.mark.parametrize("model", MODELS, ids=["great circle", "power law", "plane"])
 @given(a=LAT, b=LNG, c=LAT, d=LNG)
 def test_every_leg_within_the_seconds_is_within_their_radius(model, a, b, c, d) -> None:
     _, seconds = model.leg(a, b, c, d, 0.0)

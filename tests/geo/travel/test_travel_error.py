@@ -6,9 +6,12 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from geo.travel.fitting import (
     Trips,
+    find_hour_warnings,
     fit_straight_line,
     measure_errors,
     predict_seconds,
@@ -37,6 +40,10 @@ def city(count: int, seed: int = 1) -> Trips:
     )
 
 
+def fit(trips: Trips) -> StraightLine:
+    return fit_straight_line(trips.straight_m, trips.duration_s, trips.hour, 1.3)
+
+
 def test_errors_are_the_mean_absolute_the_relative_and_the_signed_one() -> None:
     found = measure_errors(np.array([110.0, 80.0]), np.array([100.0, 100.0]))
     assert (found.mae_s, found.mape, found.bias_s) == pytest.approx((15.0, 0.15, -5.0))
@@ -51,7 +58,7 @@ def test_the_latest_trips_are_held_out() -> None:
 def test_each_model_has_smaller_errors_than_the_simpler_one() -> None:
     learn, test = split(city(6_000), 0.25)
     one_speed = StraightLine(1.3, (6.0,))
-    hourly = fit_straight_line(learn, 1.3)
+    hourly = fit(learn)
     mae = [measure_errors(predict_seconds(model, test), test.duration_s).mae_s for model in (one_speed, hourly)]
     assert mae[0] > mae[1]
     assert hourly.speeds_mps[8] == pytest.approx(hourly.speeds_mps[12] / 2, rel=0.15)
@@ -66,6 +73,31 @@ def test_a_tenth_of_impossible_trips_hardly_changes_the_fit() -> None:
     wrong = remove_implausible(replace(honest, duration_s=taken))
     possible = set(range(3_000)) - set(rows.tolist())
     assert len(wrong) == sum(honest.straight_m[row] >= 200 for row in possible)
-    fitted = fit_straight_line(wrong, 1.3)
-    expected = fit_straight_line(remove_implausible(honest), 1.3)
+    fitted = fit(wrong)
+    expected = fit(remove_implausible(honest))
     assert fitted.speeds_mps == pytest.approx(expected.speeds_mps, rel=0.1)
+
+
+@given(exponent=st.floats(0.45, 1.0), speed_mps=st.floats(3, 15))
+def test_a_power_law_is_recovered_for_short_and_long_trips(exponent: float, speed_mps: float) -> None:
+    rng = np.random.default_rng(1)
+    straight_m = rng.lognormal(np.log(2500), 0.8, 2_000)
+    duration_s = 3000 / speed_mps * (1.3 * straight_m / 3000) ** exponent * rng.lognormal(0, 0.15, 2_000)
+
+    fitted = fit_straight_line(straight_m, duration_s, np.zeros(2_000, np.int64), 1.3)
+
+    for degrees in (0.005, 0.1):
+        metres, seconds = fitted.leg(0.0, 0.0, degrees, 0.0, 0.0)
+        assert seconds == pytest.approx(3000 / speed_mps * (metres / 3000) ** exponent, rel=0.06)
+
+
+def test_trips_of_similar_length_give_no_exponent() -> None:
+    rng = np.random.default_rng(1)
+    fitted = fit_straight_line(rng.uniform(2000, 2400, 500), rng.uniform(300, 600, 500), np.zeros(500, np.int64), 1.3)
+    assert fitted.exponent == 1
+
+
+def test_hours_without_training_trips_are_named() -> None:
+    evening = np.arange(18, 24)
+    assert find_hour_warnings(evening, np.array([19, 23])) == []
+    assert "in the hours 7, 8 (UTC)" in find_hour_warnings(evening, np.array([7, 8, 8, 19]))[0]

@@ -19,12 +19,15 @@ from dispatcher import policy as policies
 from dispatcher.core.times import HOUR_US
 from geo.travel.models import great_circle_m
 from load_tests.experiments.calibration_fitting import (
+    adapt_behaviour,
     choose_unseen_days,
     find_full_days,
     fit_fleet,
     fit_policy,
     fit_rates,
+    refit_legs,
 )
+from load_tests.load_generator.playback.runner import check_playable
 from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.day import prepare
 from load_tests.traces.columns import get_places
@@ -34,6 +37,8 @@ from load_tests.traces.schema import REQUESTS, SHIFTS
 from load_tests.traces.source import CIRCUITY
 from services.cli.main import app
 from tests.support.days import write_day
+
+NO_WAITS = np.empty(0)
 
 
 def rides(*fare_factors: float | None, count: int = 30, hours: tuple[int, int] = (8, 9)) -> Trace:
@@ -118,7 +123,7 @@ def test_a_single_day_is_fitted_and_compared_with_its_recorded_shifts(tmp_path: 
     figures = by_figure(run("calibrate", tmp_path, "--behaviour", "fixed", "--json"))
     assert [figures[name]["recorded"] for name in ("trips", "hours", "couriers")] == [30, 40, 20]
     assert [figures[name]["replayed"] for name in ("hours", "couriers")] == pytest.approx([40, 20], rel=0.005)
-    assert [figures[name]["error"] for name in ("trips", "hours", "couriers")] == [None] * 3
+    assert [figures[name]["error"] for name in ("trips", "hours", "couriers")] == [0, None, None]
     assert figures["fares"]["error"] == pytest.approx(0, abs=0.005)
     assert "only one day" in run("calibrate", tmp_path, "--behaviour", "fixed")
 
@@ -157,22 +162,49 @@ def test_negative_fares_are_left_out_of_the_fit_with_a_warning(tmp_path: Path, s
     assert fitted.base == pytest.approx(200, rel=0.05)
 
 
+def test_the_reach_and_the_waiting_limit_cover_the_recorded_waits() -> None:
+    fitted = policies.parse(fit_policy("plain", [rides(None)], None, np.linspace(0, 5000, 101))[0], "fitted")
+    assert (fitted.matching.max_reach.seconds, fitted.jobs.max_wait.seconds) == (4950, 4950)
+
+
+@pytest.mark.parametrize(("median", "sigma"), [(1.0, 0.0), (1.5, 0.6), (0.7, 0.3)])
+def test_a_known_leg_factor_is_recovered_from_the_waits(median: float, sigma: float) -> None:
+    rng = np.random.default_rng(1)
+    modelled_s = rng.lognormal(np.log(300), 0.5, 20_000)
+    recorded_s = modelled_s * rng.lognormal(np.log(median), sigma, 20_000)
+
+    legs = refit_legs(settings.Legs(), modelled_s, recorded_s)
+
+    assert (legs.median, legs.sigma) == pytest.approx((median, sigma), abs=0.05)
+
+
+@pytest.mark.parametrize("preset", ["taxi", "lively", "lively+reactions"])
+def test_a_calibrated_behaviour_suits_a_load_test_and_is_used_to_the_fitted_prices(preset: str) -> None:
+    day = rides(2)
+    policy = policies.parse(fit_policy("plain", [day], None, NO_WAITS)[0], "fitted")
+
+    behaviour, _ = adapt_behaviour(settings.load(preset), policy, day)
+
+    check_playable(behaviour)
+    assert behaviour.usual.fare.per_km == policy.fares[0].per_km == pytest.approx(600, rel=0.05)
+
+
 def test_without_recorded_fares_the_policy_stays() -> None:
-    text, notes = fit_policy("plain", [rides(None)], None)
+    text, notes = fit_policy("plain", [rides(None)], None, NO_WAITS)
     assert policies.parse(text, "fitted") == policies.load("plain")
     assert notes[0] == "ride fare: 0 recorded, too few to fit; the policy's tariff stays"
 
 
 def test_another_currency_is_named_and_keeps_its_amounts() -> None:
     day = rides(1)
-    text, notes = fit_policy("plain", [replace(day, metadata=replace(day.metadata, currency="JPY"))], None)
+    text, notes = fit_policy("plain", [replace(day, metadata=replace(day.metadata, currency="JPY"))], None, NO_WAITS)
     assert policies.parse(text, "fitted").fares[0].base == pytest.approx(200 * 100, rel=0.01)
     assert notes[-1] == "currency: the amounts are the trace's JPY, but the policy says USD"
 
 
 def test_a_policy_file_keeps_its_own_parameters_but_not_its_surge(tmp_path: Path) -> None:
     (tmp_path / "own.toml").write_text('extends = "plain"\nmatching.candidates_per_job = 7\nsurge.cap_percent = 300\n')
-    fitted = policies.parse(fit_policy(str(tmp_path / "own.toml"), [rides(0.2)], None)[0], "fitted")
+    fitted = policies.parse(fit_policy(str(tmp_path / "own.toml"), [rides(0.2)], None, NO_WAITS)[0], "fitted")
     assert (fitted.matching.candidates_per_job, fitted.HasField("surge")) == (7, False)
     assert 0 < fitted.pays[0].base < fitted.fares[0].base == pytest.approx(40, abs=1)
     assert fitted.fares[1] == policies.load("plain").fares[1]

@@ -91,7 +91,7 @@ def test_a_simulation_names_its_reason_but_no_courier(recorded: Path, tmp_path: 
     assert not any(courier_id in shown for courier_id in pl.read_parquet(recorded / "couriers.parquet")["courier_id"])
     assert not (tmp_path / "earnings.parquet").exists()
     errors = json.loads((tmp_path / "counterfactual.json").read_text("utf-8"))["fidelity"]["errors"]
-    assert errors.keys() == {"wait for the pickup", "fare", "pay"}
+    assert errors.keys() == {"wait for the courier", "wait for the pickup", "fare", "pay"}
 
 
 @pytest.mark.sampled

@@ -75,7 +75,6 @@ def test_each_problem_is_reported(change: dict, problem: str) -> None:
     ("preset", "names"),
     [
         ("lively", "couriers.repositioning.share, couriers.outside_work.share"),
-        ("taxi", "couriers.idle.model"),
         ("reactions", "couriers.supply"),
     ],
 )
@@ -85,6 +84,21 @@ def test_a_setting_that_apps_cannot_play_is_refused_by_name(preset: str, names: 
     assert names in done.stderr
     if "+live" in done.stderr:
         check_playable(settings.load(f"{preset}+live"))
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        "--trace day --data-dir data",
+        "--trace day --market north",
+        "--trace day --target 127.0.0.1:9 --policy rides",
+        "--rush-hour 10 --since 2026-01-05T17:00Z",
+    ],
+)
+def test_an_option_that_would_be_ignored_is_rejected(options: str) -> None:
+    done = CliRunner().invoke(app(), ["load", *options.split()])
+    assert done.exit_code == 2
+    assert f"leave out {options.split()[-2]}" in " ".join(done.stderr.split())
 
 
 STRANGE = (

@@ -67,11 +67,27 @@ def test_an_inferred_fleet_serves_remote_requests_and_large_parties(tmp_path: Pa
 
 @pytest.mark.parametrize(("model", "waits"), [("stand", True), ("return", False)])
 def test_a_courier_who_returns_is_back_for_the_next_request(tmp_path: Path, model: str, waits: bool) -> None:
-    trace = trace_of(tmp_path, "10:00Z,50,8,50.015,8,1", "10:40Z,50,8,50.015,8,1")
+    trace = trace_of(tmp_path, "09:50Z,50.001,8,50,8,1", "10:00Z,50,8,50.015,8,1", "10:40Z,50,8,50.015,8,1")
     behaviour = settings.parse(f'name = "x"\n[couriers]\nshifts.chains = {{}}\nidle.model = "{model}"', "x")
     record, _ = replay_day(prepare_scenario(trace, policy.load("plain"), behaviour, 1))
     assert record.couriers().num_rows == 1
-    assert record.waits_s[1] == pytest.approx(364 if waits else 0, abs=5)
+    assert record.waits_s[2] == pytest.approx(364 if waits else 0, abs=5)
+
+
+def test_an_inferred_courier_starts_at_a_drop_off_instead_of_the_first_pickup(tmp_path: Path) -> None:
+    trace = trace_of(tmp_path, "10:00Z,50,8,50.015,8,1")
+    behaviour = settings.parse('name = "x"\ncouriers.shifts.chains = {}', "x")
+    record, _ = replay_day(prepare_scenario(trace, policy.load("plain"), behaviour, 1))
+    assert record.waits_s[0] == pytest.approx(364, abs=5)
+
+
+@pytest.mark.parametrize("degrees", [0.001, 0.02, 0.12, 0.5])
+def test_an_inferred_courier_can_reach_a_lone_trip_of_any_length(tmp_path: Path, degrees: float) -> None:
+    trace = trace_of(tmp_path, f"10:00Z,50,8,{50 + degrees},8,1")
+    behaviour = settings.parse('name = "x"\ncouriers.shifts.chains = {}', "x")
+    record, _ = replay_day(prepare_scenario(trace, policy.load("plain"), behaviour, 1))
+    assert record.states == {"completed": 1}
+    assert record.waits_s[0] > 10
 
 
 def test_a_courier_who_returns_stops_at_the_end_of_the_shift(tmp_path: Path) -> None:

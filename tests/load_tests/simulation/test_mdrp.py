@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections import Counter
 from fractions import Fraction
 from pathlib import Path
 
+import polars as pl
 import pytest
 from typer.testing import CliRunner
 
@@ -169,26 +169,35 @@ def test_a_preset_for_live_service_follows_the_rules_of_the_instance(folder: Pat
 
 
 @pytest.mark.parametrize("name", [DAYS[0], *full_only(*DAYS[1:])])
-def test_the_command_solves_every_recorded_day_feasibly(name: str, tmp_path: Path, size: Size) -> None:
+def test_every_recorded_day_is_solved_feasibly(name: str, tmp_path: Path, size: Size) -> None:
     solved_feasibly(busiest_part(require_data(f"mdrp/{name}"), tmp_path / name, size(15, 60)), tmp_path)
 
 
-def solved_feasibly(day: Path, out: Path) -> dict:
-    """Replay a day with the command, check its solution, log and pay, and return its summary."""
-    arguments = ["replay", str(day), "--format", "mdrp", "--out", str(out), "--json"]
-    done = CliRunner().invoke(app(), arguments)
-    assert done.exit_code == 0, done.output
-    summary = json.loads(done.stdout)
-    assert summary["feasible"]
-    assert summary["ledger_faults"] == 0
+@pytest.mark.full
+def test_the_replay_command_uses_one_simulator_whatever_its_options(folder: Path, tmp_path: Path) -> None:
+    for name, options in {"default": [], "explicit": ["--behaviour", "fixed", "--seeds", "1"]}.items():
+        done = CliRunner().invoke(app(), ["replay", str(folder), "--out", str(tmp_path / name), *options])
+        assert done.exit_code == 0, done.output
+
+    default, explicit = (pl.read_parquet(tmp_path / name / "jobs.parquet") for name in ("default", "explicit"))
+    assert default.equals(explicit)
+
+
+def solved_feasibly(folder: Path, out: Path) -> dict:
+    """Replay a day under the benchmark's rules, check its solution, log and pay, and return its summary."""
+    instance, day = play(folder)
+    write_solution(day, out)
+    assert find_violations(instance, read_solution(out)) == []
+
+    summary = summarise(day)
     assert summary["delivered"] == summary["orders"]
-    events = list(read_log(out / "events.log.gz"))
+    events = list(day.events)
     assert len(events) == summary["log_events"]
     assert log_violations(events) == []
     ledger, faults = check_ledger(events)
     assert faults == []
     assert sum(ledger.accounts.values()) == 0
-    assert ledger.workers == expected_pay(read_instance(day), events)
+    assert ledger.workers == expected_pay(instance, events)
     return summary
 
 

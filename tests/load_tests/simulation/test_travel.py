@@ -8,7 +8,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from geo.travel.models import StraightLine
-from load_tests.simulation.replay.travel import RecordedTrips, build_travel_model, fit_straight_line
+from load_tests.simulation.replay.travel import RecordedTrips, build_travel_model, fit_recorded_trips
 from load_tests.simulation.replay.travel_error import measure_held_out_error
 from load_tests.traces.describing import describe
 from load_tests.traces.reading import open_trace, read_trace
@@ -39,7 +39,7 @@ def joined(trips: RecordedTrips, rows: list[tuple[float, float, float, int]]) ->
 
 
 def test_circuity_and_speeds_are_estimated_from_the_trips() -> None:
-    travel = fit_straight_line(city(20_000))
+    travel = fit_recorded_trips(city(20_000))
     assert travel.circuity == pytest.approx(1.3, rel=0.03)
     assert travel.speeds_mps[12] == pytest.approx(6.0, rel=0.06)
     assert travel.speeds_mps[8] == pytest.approx(3.0, rel=0.06)
@@ -51,8 +51,8 @@ def test_circuity_and_speeds_are_estimated_from_the_trips() -> None:
 )
 def test_a_few_odd_rows_hardly_change_an_estimate(rows, times) -> None:
     honest = city(3_000)
-    expected = fit_straight_line(honest)
-    found = fit_straight_line(joined(honest, rows * times))
+    expected = fit_recorded_trips(honest)
+    found = fit_recorded_trips(joined(honest, rows * times))
     assert found.circuity == pytest.approx(expected.circuity, rel=0.1)
     assert np.mean(found.speeds_mps) == pytest.approx(np.mean(expected.speeds_mps), rel=0.2)
     assert max(found.speeds_mps) < 10
@@ -61,7 +61,7 @@ def test_a_few_odd_rows_hardly_change_an_estimate(rows, times) -> None:
 @given(rows=st.lists(st.tuples(ODD, ODD, ODD, st.integers(0, 23)), max_size=12), times=st.sampled_from([1, 60, 300]))
 @example(rows=[(np.inf, 1e5, np.nan, 0)], times=60)
 def test_odd_rows_alone_still_give_valid_travel_settings(rows, times) -> None:
-    travel = fit_straight_line(joined(city(0), rows * times))
+    travel = fit_recorded_trips(joined(city(0), rows * times))
     assert isinstance(travel, StraightLine)
     assert 1.0 <= travel.circuity <= 3.0
     assert all(0.3 <= speed <= 50.0 for speed in travel.speeds_mps)

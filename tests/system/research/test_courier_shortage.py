@@ -15,6 +15,6 @@ FOODMATCH_MINUTES = {"1o50t100s1p100": 34.802, "1r50t100s1p100": 34.138}
 
 
 @pytest.mark.parametrize("name", FOODMATCH_MINUTES)
-def test_the_command_delivers_every_order_as_fast_as_foodmatch(name: str, tmp_path: Path) -> None:
+def test_every_order_is_delivered_as_fast_as_foodmatch(name: str, tmp_path: Path) -> None:
     measures = solved_feasibly(require_data(f"mdrp/{name}"), tmp_path)
     assert measures["click_to_door_mean_min"] <= FOODMATCH_MINUTES[name]

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import polars as pl
 import pyarrow as pa
 import pytest
 from typer.testing import CliRunner
@@ -50,6 +51,7 @@ class Played:
     acknowledgements: str
     clients: int
     couriers: int
+    log: Path
 
 
 @pytest.fixture(scope="module")
@@ -74,7 +76,8 @@ def played(day: Trace, tmp_path_factory: pytest.TempPathFactory) -> Played:
     assert done.returncode == 0, done.stderr
     assert "Waiting up to 0.3333 s" in done.stderr
     kept = json.loads((folder / "load.json").read_text("utf-8"))
-    return Played(json.loads(done.stdout), kept, (folder / "journal.jsonl").read_text("utf-8"), clients, couriers)
+    journal = (folder / "journal.jsonl").read_text("utf-8")
+    return Played(json.loads(done.stdout), kept, journal, clients, couriers, folder / "events.log.gz")
 
 
 def test_a_trace_runs_against_a_server_whose_log_is_then_checked(played: Played) -> None:
@@ -83,6 +86,15 @@ def test_a_trace_runs_against_a_server_whose_log_is_then_checked(played: Played)
     assert (found["lost"], found["doubled"], found["violations"], found["faults"]) == (0, 0, [], 0)
     assert {"PlaceJob", "Connect/go_online", "Connect/answer", "Connect/progress"} <= found["methods"].keys()
     assert played.kept["histograms"]["PlaceJob"].startswith("HIST")
+
+
+def test_the_kept_log_agrees_with_the_results_and_can_be_audited(played: Played, tmp_path: Path) -> None:
+    for arguments in (["audit", str(played.log)], ["tables", str(tmp_path), str(played.log)]):
+        done = CliRunner().invoke(app(), arguments)
+        assert done.exit_code == 0, done.output
+
+    completed = pl.read_parquet(tmp_path / "jobs.parquet").filter(state="completed")
+    assert played.found["outcome"]["service"]["completed"] == len(completed) > 0
 
 
 def test_extra_couriers_work_beside_those_of_the_trace(played: Played) -> None:

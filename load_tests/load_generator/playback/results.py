@@ -1,0 +1,63 @@
+"""Set up a load test's server like a replay's market, and compute a replay's results from its event log."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+from dispatcher import policy as policies
+from dispatcher.core.times import SECOND, timestamp_us
+from dispatcher.log.files import open_log, read_log, write_event
+from dispatcher.market import Market, queries
+from dispatcher.measures import Window
+from dispatcher.policy.merging import write_changes
+from load_tests.simulation.replay.day import Day
+from load_tests.simulation.replay.outcome import Record, evaluate_measures
+from load_tests.simulation.replay.scenario import adapt_policy
+from services.cli.stored_log import read_log_events
+from services.runtime.settings import Settings
+
+
+def prepare_trace_flags(policy: str, day: Day, folder: Path) -> list[str]:
+    """Return the server options for the day's travel model and time of day. Write the policy file into ``folder``.
+
+    Raises:
+        PolicyError: The policy cannot be loaded, or does not suit the trace.
+    """
+    original = policies.load(policy)
+    text = f'extends = "{policy}"\n' if policy in policies.preset_names() else Path(policy).read_text("utf-8-sig")
+    file = folder / "policy.toml"
+    file.write_text(write_changes(text, original, adapt_policy(original, day.trace.metadata, day.travel)), "utf-8")
+
+    start = datetime.fromtimestamp(day.start_us // SECOND, UTC)
+    return ["--policy", str(file), "--clock-start", start.isoformat()]
+
+
+async def export_log(settings: Settings, path: Path) -> None:
+    """Write the log of the market that the settings name to a file."""
+    with open_log(path, "wb") as file:
+        async for event in read_log_events(None, settings, "saving the log"):
+            write_event(file, event)
+
+
+def measure_log(path: Path) -> dict[str, Any] | None:
+    """Return the service quality and measures of a log, from its first order to its last, or None without orders."""
+    placed_us = [timestamp_us(event.time) for event in read_log(path) if event.HasField("job_placed")]
+    if not placed_us:
+        return None
+
+    market = Market.new()
+    record = Record(market, keeps_jobs=False, window=Window(placed_us[0], placed_us[-1]))
+    for event in read_log(path):
+        market.apply([event])
+        record.add([event])
+
+    policy = queries.policy(market)
+    return {
+        "policy": policy.name,
+        "seed": 0,
+        "currency": policy.currency_code,
+        "service": record.service(),
+        "measures": evaluate_measures(record.reading()),
+    }
