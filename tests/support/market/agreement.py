@@ -5,6 +5,7 @@ from __future__ import annotations
 from dispatcher.core.times import SECOND
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import HELD, OFFERED, QUEUED
+from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel import plans
 from gig.v1.courier_service_pb2 import COURIER_STATE_OFFLINE
 
@@ -31,9 +32,9 @@ def check_records_agree(market: Market) -> None:
             assert jobs[job_id].state in HELD
 
 
-def check_columns_agree(market: Market) -> None:
+def check_columns_agree(state: MarketState) -> None:
     """Check the columns and caches that replace passes over the fleet against the couriers' records."""
-    state = market.state
+    market = Market(state)
     columns = state.columns
     for courier_id, courier in state.couriers.items():
         number = state.courier_index[courier_id]

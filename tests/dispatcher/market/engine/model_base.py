@@ -29,6 +29,7 @@ from dispatcher.market.job_model.stops import (
     get_stop,
     to_stop_key,
 )
+from dispatcher.market.state.market import MarketState
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -88,6 +89,9 @@ class Model(RuleBasedStateMachine):
         self.checker = LogChecker()
         self.ledger = LedgerCheck()
         self.checked = 0
+        # A replica of the harness's market, whose columns and caches can be inspected without disturbing it.
+        self.replica = MarketState()
+        self.replicated = 0
 
     @classmethod
     def run(cls, size: Size, steps: int, must_reach: Collection[str]) -> None:
@@ -151,7 +155,9 @@ class Model(RuleBasedStateMachine):
 
     @invariant()
     def columns_agree_with_the_records(self):
-        check_columns_agree(self.harness.market)
+        Market(self.replica).apply(self.harness.log[self.replicated :])
+        self.replicated = len(self.harness.log)
+        check_columns_agree(self.replica)
 
     @invariant()
     def plans_follow_the_schedule(self):
