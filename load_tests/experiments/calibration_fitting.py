@@ -23,7 +23,7 @@ from dispatcher.core import money
 from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.pricing.tariffs import find_tariff
 from geo.travel.roads.table import RoadTable
-from geo.units import Floats
+from geo.units import Bools, Floats, Ints
 from gig.v1 import policy_pb2 as policy_pb
 from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.behaviour.fitting import MIN_SAMPLES, fit_boarding, fit_patience
@@ -71,6 +71,8 @@ RATES = ("base", "per_km", "per_minute", "minimum")
 # An amount above this many times the median is an error of the records.
 MAX_MEDIAN_MULTIPLE = 100
 LONGEST_WAIT_QUANTILE = 0.99
+# With fewer days, daily totals say too little about a tariff.
+MIN_DAYS_TO_CHOOSE = 5
 
 
 def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None, waits_s: Floats) -> tuple[str, list[str]]:
@@ -82,7 +84,7 @@ def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None, waits_
     policy = policies.load(name)
     notes = list[str]()
     unit = money.get_minor_units_per_unit(policy.currency_code)
-    trips = pl.concat([_extract_priced_trips(day, roads, unit) for day in days])
+    trips = pl.concat(_extract_priced_trips(day, roads, unit).with_columns(day=row) for row, day in enumerate(days))
     kinds = sorted(set(trips["kind"]))
     fitted = [_fit_kind(policy, kind, trips.filter(pl.col("kind") == kind), notes) for kind in kinds]
 
@@ -174,7 +176,7 @@ def _fit_kind(policy: policy_pb.Policy, kind: str, trips: pl.DataFrame, notes: l
         amounts = trips[name].to_numpy()
         count = int((amounts > 0).sum())
         if count >= MIN_SAMPLES:
-            rates = fit_rates(legs, amounts, _get_rates(tariff))
+            rates = choose_rates(legs, amounts, trips["day"].to_numpy(), _get_rates(tariff))
             source = f"fitted to {count:,} trips"
         elif is_fitted:  # The fare was fitted, but too little pay is recorded.
             rates = _get_rates(fare) * pay_share
@@ -194,6 +196,29 @@ def _fit_kind(policy: policy_pb.Policy, kind: str, trips: pl.DataFrame, notes: l
     return is_fitted
 
 
+def choose_rates(legs: Floats, amounts: Floats, days: Ints, start: Floats) -> Floats:
+    """Fit rates with and without a price per minute, and return those that come closer to the daily totals.
+
+    Modelled minutes depend mostly on distance, so a price per minute can fit single trips well and still make prices
+    follow each day's traffic when the real ones do not. ``days`` (n,) numbers the days; see ``fit_rates`` for the rest.
+    """
+    rates = fit_rates(legs, amounts, start)
+    if np.unique(days).size < MIN_DAYS_TO_CHOOSE:
+        return rates
+
+    def measure_daily_error(candidate: Floats) -> float:
+        usable = _are_usable(amounts)
+        errors = (_compute_prices(candidate, legs) - amounts)[usable]
+        return float(np.linalg.norm(np.bincount(days[usable], errors)))
+
+    by_distance = fit_rates(legs * (1, 0), amounts, start) * (1, 1, 0, 1)
+    return min(rates, by_distance, key=measure_daily_error)
+
+
+def _are_usable(amounts: Floats) -> Bools:
+    return np.asarray(amounts <= MAX_MEDIAN_MULTIPLE * np.median(amounts[amounts > 0]))
+
+
 def fit_rates(legs: Floats, amounts: Floats, start: Floats) -> Floats:
     """Fit the rates that explain the amounts by kilometres and minutes.
 
@@ -209,7 +234,7 @@ def fit_rates(legs: Floats, amounts: Floats, start: Floats) -> Floats:
         The rates in the order of RATES, shape (4,).
     """
     median = np.median(amounts[amounts > 0])
-    usable = amounts <= MAX_MEDIAN_MULTIPLE * median
+    usable = _are_usable(amounts)
     legs = legs[usable]
     amounts = amounts[usable]
 

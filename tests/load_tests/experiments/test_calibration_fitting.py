@@ -20,6 +20,7 @@ from dispatcher.core.times import HOUR_US
 from geo.travel.models import great_circle_m
 from load_tests.experiments.calibration_fitting import (
     adapt_behaviour,
+    choose_rates,
     choose_unseen_days,
     find_full_days,
     fit_fleet,
@@ -85,6 +86,20 @@ def test_a_fitted_tariff_gives_the_recorded_total_although_fares_are_skewed() ->
     fares = (300 + legs @ (150, 40)) * rng.lognormal(0, 0.7, 1_000)
     base, per_km, per_minute, minimum = fit_rates(legs, fares, np.ones(4))
     assert np.maximum(base + legs @ (per_km, per_minute), minimum).sum() == pytest.approx(fares.sum())
+
+
+@pytest.mark.parametrize("follows_traffic", [True, False])
+def test_a_price_per_minute_is_kept_only_if_fares_follow_each_days_traffic(follows_traffic: bool) -> None:
+    rng = np.random.default_rng(1)
+    days = np.repeat(np.arange(6), 200)
+    km = rng.lognormal(1, 0.8, days.size)
+    usual_minutes = 8 * km**0.5
+    minutes = usual_minutes * np.array([0.8, 0.85, 1, 1, 1.15, 1.2])[days]
+    fares = 300 + 100 * km + 50 * (minutes if follows_traffic else usual_minutes)
+
+    rates = choose_rates(np.column_stack([km, minutes]), fares, days, np.array([250.0, 100, 20, 500]))
+
+    assert rates[2] == pytest.approx(50 if follows_traffic else 0, abs=1)
 
 
 def test_unseen_days_are_spread_evenly_and_leave_half_of_the_days_to_fit() -> None:
