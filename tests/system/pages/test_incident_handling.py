@@ -75,7 +75,7 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             await cy.accept((await cy.offer()).offer_id)
             await cy.report(aboard.job_id, "PICKED_UP")
             cy.cut()
-            waiting = (await desk.job("eve", HERE)).job_id
+            waiting = await desk.job("eve", HERE)
             stuck = await desk.job("zoe", HERE, skills=["piano"])
             review = await desk.review("cy")
             urgent_first = ["firing alert", "no contact", "long wait", "long wait", "review due"]
@@ -98,8 +98,13 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             assert "Can you work" in (await bo.until(lambda message: message.HasField("notice")))[-1].notice.text
             await bo.done(go_online=go_online(HERE))
             offer = await bo.offer()
-            assert [offered.job_id for offered in offer.jobs] == [waiting]
+            assert [offered.job_id for offered in offer.jobs] == [waiting.job_id]
             await bo.accept(offer.offer_id)
+
+            # Eve has given up. Otherwise Bo, who never moves, would be late for her if the remaining steps are slow.
+            await job_row(page, waiting, "en_route").click()
+            await confirm(await act(page, "Cancel the job"), "the client has left")
+            await bo.done(go_offline=courier_pb.GoOffline())
 
             await job_row(page, stuck, "attention").click()
             await page.get_by_role("button", name="Why nobody?").click()
@@ -118,7 +123,7 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             await expect(state).to_have_text("no problems")
             await expect(state).to_have_class("badge good")
             await page.locator("#tabs").get_by_role("link", name="Desk").click()
-            await expect(page.locator("[data-group=en_route]")).to_be_visible()
+            await expect(page.locator("#find")).to_be_visible()
             await expect(needs).to_be_hidden()
             bo.cut()
     await page.goto("about:blank")
