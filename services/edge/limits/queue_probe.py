@@ -8,7 +8,9 @@ private socket, so that it waits in the same queue.
 from __future__ import annotations
 
 import asyncio
-from tempfile import TemporaryDirectory
+import weakref
+from shutil import rmtree
+from tempfile import mkdtemp
 from time import monotonic
 
 import grpc
@@ -28,15 +30,17 @@ class QueueProbe:
 
     def __init__(self, limits: Limits, registry: CollectorRegistry) -> None:
         self._limits = limits
-        self._folder = TemporaryDirectory(prefix="gig-probe-")
-        self.address = f"unix:{self._folder.name}/grpc"
+        folder = mkdtemp(prefix="gig-probe-")
+        # A finaliser also cleans up after a server that fails to start, and so never runs the probe.
+        self._remove_folder = weakref.finalize(self, rmtree, folder, ignore_errors=True)
+        self.address = f"unix:{folder}/grpc"
 
         text = "Time that a new gRPC request waits before the server handles it, measured by a probe"
         self._delay = Histogram("gig_grpc_queue_seconds", text, registry=registry, buckets=BUCKETS_S)
 
     async def run(self) -> None:
         """Probe until cancelled."""
-        with self._folder:
+        try:
             async with grpc.aio.insecure_channel(self.address) as channel:
                 # No service has this method, so the server rejects it at once, without a token or any other work.
                 probe: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary("/gig.probe/Probe")
@@ -47,3 +51,5 @@ class QueueProbe:
                     await probe(b"").code()
                     alarm.cancel()
                     self._delay.observe(monotonic() - began_s)
+        finally:
+            self._remove_folder()

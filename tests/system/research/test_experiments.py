@@ -190,7 +190,8 @@ def test_the_report_is_one_file_without_external_resources(done) -> None:
     page = (out / "report.html").read_text("utf-8")
     body = page[page.index("</script>") :]
     assert findings.sha256 in body
-    assert body.count('class="plotly-graph-div"') >= 7
+    assert body.count('class="plotly-graph-div"') == 6
+    assert body.index("95 % interval") < body.index("<h2>Differences</h2>") < body.index("<details>")
     assert re.search(r"""(src|href)=["']https?:""", body) is None
     for name in (
         "Completed jobs",
@@ -502,7 +503,7 @@ def test_high_volume_records_are_calibrated_with_recorded_driver_pay(noon_log: P
     ran = CliRunner().invoke(app(), arguments)
     assert ran.exit_code == 0, ran.output
     errors = {row["quantity"]: row for row in json.loads(ran.stdout)["errors"]}
-    assert errors.keys() == {"wait for the pickup", "trip", "fare", "pay"}
+    assert errors.keys() == {"wait for the courier", "wait for the pickup", "trip", "fare", "pay"}
     # Trip times are predicted between random points in the zones, and the same tariff gives about the same pay.
     assert errors["trip"]["wasserstein"] > 10
     assert abs(errors["trip"]["error"]) < 0.15
