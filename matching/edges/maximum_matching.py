@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from geo.units import Ints
-from matching.problem import MISSING, Bools
+from matching.problem import MISSING
 
 
 def find_maximum_matching(job: Ints, courier: Ints, job_count: int) -> Ints:
@@ -33,21 +33,15 @@ def find_maximum_matching(job: Ints, courier: Ints, job_count: int) -> Ints:
     tails = np.concatenate([job, np.full(job_count, source), job_count + np.arange(courier_count)])
     heads = np.concatenate([job_count + courier, np.arange(job_count), np.full(courier_count, sink)])
 
-    matched_pairs = np.flatnonzero(find_maximum_flow(tails, heads, source, sink)[: job.size])
-    courier_by_job[job[matched_pairs]] = courier[matched_pairs]
-    return courier_by_job
-
-
-def find_maximum_flow(tails: Ints, heads: Ints, source: int, sink: int) -> Bools:
-    """Solve a unit-capacity max-flow problem and return a mask of the arcs that carry flow, shape (arcs,)."""
     from ortools.graph.python.max_flow import SimpleMaxFlow  # lazy import: the server process never runs a solver
 
     graph = SimpleMaxFlow()
-
     arcs = graph.add_arcs_with_capacity(tails, heads, np.ones(tails.size, np.int64))
     graph.solve(source, sink)
-    has_flow: Bools = graph.flows(arcs) > 0
-    return has_flow
+
+    matched_pairs = np.flatnonzero(graph.flows(arcs[: job.size]))
+    courier_by_job[job[matched_pairs]] = courier[matched_pairs]
+    return courier_by_job
 
 
 def find_greedy_matching(job: Ints, courier: Ints, job_count: int, passes: int) -> Ints:

@@ -13,8 +13,8 @@ import scipy
 from geo.units import Floats, Ints
 from matching.edges.graph import Candidates
 from matching.problem import MISSING, Bools, Problem
-from matching.solve.single import min_cost_flow
-from matching.solve.single.min_cost_flow import SolverFailed, compute_courier_prices
+from matching.solve import min_cost_flow
+from matching.solve.min_cost_flow import SolverFailed, compute_courier_prices
 
 
 def _find_greedy_edges(candidates: Candidates, age_s: Floats, free_later: Bools) -> Ints:

@@ -21,7 +21,7 @@ from matching.filters.registry import Promise
 from matching.problem import MISSING, Couriers, Insertion, OpenJobs, Problem, Sharing, Weights
 from matching.solve.assignment import Assignment
 from matching.solve.choice import Choice, choose_best
-from matching.solve.round import build_assignment, merge_choices, prepare
+from matching.solve.round import build_assignment, prepare
 
 T = TypeVar("T")
 
@@ -152,7 +152,7 @@ def best_routes(
     unmatched = _parse_costs("unmatched_s", unmatched_s, prepared.unmatched)
 
     if np.array_equal(cost, prepared.candidates.cost) and np.array_equal(unmatched, prepared.unmatched):
-        problem._built_in = merge_choices(prepared, [])
+        problem._built_in = prepared.choice
         return _to_routes(prepared.candidates, problem._built_in)
 
     # Candidates must be sorted by their costs.

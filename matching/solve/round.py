@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass, replace
-from itertools import pairwise
 from time import perf_counter
 
 import numpy as np
-import scipy
 
 from geo.units import Ints
 from matching.deterministic_time import DeterministicTime
@@ -27,52 +25,8 @@ UNMATCHED_MARGIN = 1
 # Cap on the extra unmatched penalty in a queue zone, so that a round's total cannot overflow int64.
 MAX_SPREAD = 10**12
 
-# Larger rounds go straight to the solver, because they nearly always have two jobs that prefer the same courier.
-MAX_UNCONTESTED_JOBS = 50
-
 # Fraction of the round's budget given to the booking plan when urgent jobs are also waiting.
 BOOKINGS_SHARE = 0.5
-
-# Minimum edge count at which solving in parallel pays off.
-MIN_EDGES_TO_SPLIT = 50_000
-
-
-# --- Decomposition for parallel solving
-
-
-def label_components(candidates: Candidates, job_count: int, courier_count: int) -> Ints:
-    """Label each edge with its connected component, shape (E,), int64.
-
-    Edges are connected if they share a job or a courier. Requires single-job edges.
-    """
-    row = candidates.job
-    column = job_count + candidates.courier
-    node_count = job_count + courier_count
-    graph = scipy.sparse.csr_array((np.ones(row.size, np.int8), (row, column)), shape=(node_count, node_count))
-    _, labels = scipy.sparse.csgraph.connected_components(graph, directed=False)
-
-    # Renumber the components, skipping those with no edges.
-    _, component = np.unique(labels[candidates.job], return_inverse=True)
-    return component.reshape(-1).astype(np.int64)
-
-
-def group_components(component: Ints, count: int) -> list[Ints]:
-    """Partition the edges into at most ``count`` subproblems of similar size, keeping each component intact."""
-    sizes = np.bincount(component)
-    count = min(count, sizes.size)
-    if count <= 1:
-        return [np.arange(component.size)]
-
-    # Take the components largest first, adding each to the subproblem that is currently smallest.
-    subproblem_size = np.zeros(count, np.int64)
-    subproblem_by_component = np.zeros(sizes.size, np.int64)
-    for number in np.argsort(-sizes, kind="stable").tolist():
-        lightest = int(subproblem_size.argmin())
-        subproblem_by_component[number] = lightest
-        subproblem_size[lightest] += sizes[number]
-
-    subproblem = subproblem_by_component[component]
-    return [np.flatnonzero(subproblem == number) for number in range(count) if subproblem_size[number]]
 
 
 # --- Deferred offers
@@ -148,55 +102,15 @@ def compute_unmatched_penalty(problem: Problem, candidates: Candidates) -> Ints:
     return cost
 
 
-# --- Fast path for small rounds
-
-
-def choose_uncontested(candidates: Candidates, unmatched: Ints, courier_count: int) -> Choice | None:
-    """Assign each job its cheapest edge, or return None if the round needs a solver.
-
-    A solver is needed if the round is large, two jobs prefer the same courier, or a job's cheapest edges are tied.
-    Otherwise a solver would find this same solution. No job would benefit from an extra courier, so all duals are 0.
-
-    Requires single-job edges. ``unmatched`` (jobs,) is the penalty for leaving each job unmatched.
-    """
-    if unmatched.size > MAX_UNCONTESTED_JOBS:
-        return None
-
-    first_edges = candidates.job.searchsorted(np.arange(unmatched.size + 1)).tolist()
-    edge_of = []
-    taken_couriers = set()
-    for (first, end), penalty in zip(pairwise(first_edges), unmatched.tolist(), strict=True):
-        lowest_costs = candidates.cost[first : min(first + 2, end)].tolist()
-        if not lowest_costs or lowest_costs[0] >= penalty:
-            edge_of.append(MISSING)
-            continue
-
-        courier = int(candidates.courier[first])
-        is_tie = lowest_costs[0] in lowest_costs[1:]
-        if courier in taken_couriers or is_tie:
-            return None
-        taken_couriers.add(courier)
-        edge_of.append(first)
-
-    return Choice(
-        edge_of=np.array(edge_of, np.int64),
-        price=np.zeros(courier_count, np.int64),
-        planned=np.full(unmatched.size, MISSING),
-        cost_without_edge=unmatched,
-    )
-
-
 # --- The round
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PreparedRound:
-    """A round whose candidates and costs are ready for the solver.
+    """A round's candidates, their costs and the built-in solver's choice.
 
     Attributes:
         unmatched (jobs,): The penalty for leaving each job unmatched.
-        subproblems: Edge sets to solve independently. Empty if ``first`` is the final solution.
-        first: The solution, or None if the subproblems still have to be solved.
         stages_s: The wall-clock time per stage.
         digest: A hash of the eligible pairs and the booked itineraries. Edges added only for offers are excluded.
         booked: The booking plan and its offers, if the problem has booked jobs.
@@ -204,8 +118,7 @@ class PreparedRound:
 
     candidates: Candidates
     unmatched: Ints
-    first: Choice | None
-    subproblems: list[Ints]
+    choice: Choice
     stages_s: dict[str, float]
     digest: int
     booked: PlannedRound | None = None
@@ -226,7 +139,7 @@ def solve(problem: Problem) -> Assignment:
         SolverFailed: The solver found no optimal solution. Use ``fall_back`` to solve the round instead.
     """
     prepared = prepare(problem)
-    return build_assignment(problem, prepared, merge_choices(prepared, []))
+    return build_assignment(problem, prepared, prepared.choice)
 
 
 def fall_back(problem: Problem, stop_after_s: float = np.inf) -> Assignment:
@@ -236,11 +149,11 @@ def fall_back(problem: Problem, stop_after_s: float = np.inf) -> Assignment:
     """
     greedy_problem = replace(problem, solver=Solver.GREEDY_NEAREST, stop_after_s=stop_after_s)
     prepared = prepare(greedy_problem, may_improve=False)
-    return replace(build_assignment(greedy_problem, prepared, merge_choices(prepared, [])), fell_back=True)
+    return replace(build_assignment(greedy_problem, prepared, prepared.choice), fell_back=True)
 
 
-def prepare(problem: Problem, processes: int = 1, *, may_improve: bool = True) -> PreparedRound:
-    """Build the candidate graph, then solve it or, if it is large, split it into up to ``processes`` subproblems.
+def prepare(problem: Problem, *, may_improve: bool = True) -> PreparedRound:
+    """Build the candidate graph, and choose among the candidates with the policy's solver.
 
     Booked jobs are planned first, because urgent jobs have to fit around them. If ``may_improve`` is false, new
     bookings are inserted without reoptimising the plan.
@@ -259,7 +172,7 @@ def prepare(problem: Problem, processes: int = 1, *, may_improve: bool = True) -
             stop_after_s=budget.until_stop_s,
             bookings=None,
         )
-        prepared = prepare(urgent_problem, processes)
+        prepared = prepare(urgent_problem)
         return replace(
             prepared,
             booked=booked,
@@ -277,8 +190,7 @@ def prepare(problem: Problem, processes: int = 1, *, may_improve: bool = True) -
         return PreparedRound(
             candidates=candidates,
             unmatched=choice.cost_without_edge,
-            first=choice,
-            subproblems=[],
+            choice=choice,
             stages_s={"nearest": searched_at - started_at, "costs": perf_counter() - searched_at},
             digest=hash_candidates(eligible),
         )
@@ -287,32 +199,18 @@ def prepare(problem: Problem, processes: int = 1, *, may_improve: bool = True) -
     unmatched = compute_unmatched_penalty(problem, candidates)
     costed_at = perf_counter()
 
-    first_choice: Choice | None
     if problem.solver is Solver.GREEDY_NEAREST:
-        first_choice = choose_greedily(problem, candidates, unmatched)
+        choice = choose_greedily(problem, candidates, unmatched)
+        chosen_at = perf_counter()
     else:
-        first_choice = choose_uncontested(candidates, unmatched, len(problem.couriers))
-
-    # If there is no solution yet, run the solver here, unless the work can be split across processes.
-    needs_prices = False
-    to_solve = []
-    if first_choice is None:
-        edge_sets = _split_round(problem, candidates, processes)
-        if len(edge_sets) > 1:
-            to_solve = edge_sets
-        else:
-            first_choice = match_single_jobs(candidates, unmatched, len(problem.couriers))
-            needs_prices = True
-    chosen_at = perf_counter()
-
-    if first_choice is not None and needs_prices:
-        first_choice = add_courier_prices(candidates, unmatched, first_choice)
+        choice = match_single_jobs(candidates, unmatched, len(problem.couriers))
+        chosen_at = perf_counter()
+        choice = add_courier_prices(candidates, unmatched, choice)
 
     return PreparedRound(
         candidates=candidates,
         unmatched=unmatched,
-        first=first_choice,
-        subproblems=to_solve,
+        choice=choice,
         stages_s={
             "nearest": searched_at - started_at,
             "costs": costed_at - searched_at,
@@ -323,34 +221,8 @@ def prepare(problem: Problem, processes: int = 1, *, may_improve: bool = True) -
     )
 
 
-def _split_round(problem: Problem, candidates: Candidates, processes: int) -> list[Ints]:
-    """Split the edges into independent sets, or return a single set if splitting would not be faster."""
-    if processes <= 1 or len(candidates) < MIN_EDGES_TO_SPLIT:
-        return [np.arange(len(candidates))]
-
-    component = label_components(candidates, len(problem.jobs), len(problem.couriers))
-    return group_components(component, processes)
-
-
-def merge_choices(prepared: PreparedRound, choices: list[Choice]) -> Choice:
-    """Merge the subproblem solutions, or return ``prepared.first`` if there are none."""
-    if not choices:
-        assert prepared.first is not None, "a round without subproblems has a first choice"
-        return prepared.first
-
-    nothing_planned = np.full_like(prepared.unmatched, MISSING)
-    edge_of = nothing_planned.copy()
-    price = np.zeros_like(choices[0].price)
-    for edges, choice in zip(prepared.subproblems, choices, strict=True):
-        is_matched = choice.edge_of != MISSING
-        edge_of[is_matched] = edges[choice.edge_of[is_matched]]
-        price = np.maximum(price, choice.price)
-
-    return Choice(edge_of, price, planned=nothing_planned, cost_without_edge=prepared.unmatched)
-
-
 def build_assignment(problem: Problem, prepared: PreparedRound, choice: Choice, choosing_s: float = 0.0) -> Assignment:
-    """Convert a solution to an ``Assignment``. ``choosing_s`` is the wall-clock time spent solving."""
+    """Convert a solution to an ``Assignment``. ``choosing_s`` is the wall-clock time spent in a matcher plugin."""
     started_at = perf_counter()
     candidates = prepared.candidates
     edge = choice.edge_of
@@ -363,7 +235,7 @@ def build_assignment(problem: Problem, prepared: PreparedRound, choice: Choice, 
     edge_of_courier[courier[is_matched]] = chosen_edges
 
     # The route search handles deferral itself: jobs that can wait are planned but get no edge.
-    if problem.solver is Solver.ROUTE_SEARCH and choice is prepared.first:
+    if problem.solver is Solver.ROUTE_SEARCH and choice is prepared.choice:
         is_held = np.zeros(edge.size, bool)
     else:
         is_held = _find_held_jobs(problem, candidates, edge)

@@ -417,7 +417,7 @@ class Settings(BaseSettings):
         2,
         ge=1,
         le=64,
-        description="Number of processes that match jobs to couriers. Large rounds are split between them.",
+        description="Number of processes that match jobs to couriers. Each solves one round at a time.",
     )
     matchers: Annotated[tuple[str, ...], BeforeValidator(_split_names)] = Field(
         (),

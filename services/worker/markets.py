@@ -258,7 +258,6 @@ class Markets:
 
     def _serve(self, supervisor: MarketSupervisor) -> None:
         self._supervisors[supervisor.host.market_id] = supervisor
-        self._solver.shared = len(self._supervisors) > 1
         self._solver.warm_up()
         supervisor.host.clock.log_skew(supervisor.host.market_id)
         supervisor.host.supervision.lost.add_done_callback(partial(self._on_market_lost, supervisor))
@@ -299,7 +298,6 @@ class Markets:
     def _forget(self, supervisor: MarketSupervisor) -> None:
         supervisor.host.supervision.cancel()
         self._metrics.remove(supervisor.host.market_id)
-        self._solver.shared = len(self._supervisors) > 1
 
 
 # --- Configuration

@@ -27,8 +27,8 @@ from geo.units import Bools, Floats, Ints
 from matching.edges.costs import MILLI
 from matching.edges.graph import find_first_in_groups, rank_in_group
 from matching.problem import MISSING
+from matching.solve import min_cost_flow
 from matching.solve.planning.routes import END, RouteCosts
-from matching.solve.single import min_cost_flow
 
 # Maximum number of new jobs per route. Jobs that do not fit are left for later rounds.
 MAX_JOBS_PER_ROUTE = 6

@@ -12,15 +12,14 @@ from functools import partial
 from importlib import import_module
 from queue import Empty, SimpleQueue
 from threading import Lock
-from time import monotonic, perf_counter
+from time import monotonic
 from typing import Any, TypeVar
 
 from dispatcher.core.plugins import Plugin, PluginError
 from matching.problem import Problem
 from matching.solve.assignment import Assignment
-from matching.solve.choice import Choice, choose_best, choose_greedily
-from matching.solve.round import PreparedRound, build_assignment, merge_choices, prepare
-from matching.solve.single.min_cost_flow import SolverFailed, load_solver
+from matching.solve.min_cost_flow import SolverFailed, load_solver
+from matching.solve.round import solve
 from services.runtime.process_pool import ProcessPool
 
 T = TypeVar("T")
@@ -28,7 +27,7 @@ T = TypeVar("T")
 # The errors of a failed solver. The market continues after each of them.
 SOLVER_ERRORS = (BrokenExecutor, TimeoutError, SolverFailed)
 
-# Rounds in progress for each process. While one round waits for its subproblems, another can use the process.
+# Rounds in progress for each process. One waits for the process while another uses it.
 ROUNDS_PER_PROCESS = 2
 # A process stops its search after this share of the time that is left, so that its best result arrives in time.
 SAFETY_STOP = 0.8
@@ -40,7 +39,7 @@ CHECK_EVERY_S = 0.05
 
 
 class _Process:
-    """A child process that runs one call at a time: it prepares a round, or solves a subproblem."""
+    """A child process that solves one round at a time."""
 
     __slots__ = ("call", "due_s", "pool", "ready")
 
@@ -54,23 +53,18 @@ class _Process:
 
 
 class SolverProcesses:
-    """Child processes that solve the rounds of all markets. They solve the subproblems of a large round in parallel.
+    """A pool of child processes that solves the rounds of all markets.
 
-    Each subproblem gets the next free process, so a round never waits for another whole round, only for one of its
-    calls. A process that ends or hangs is replaced, without effect on other rounds. One that is only late finishes
-    its call, but no round waits for it.
+    Each round goes to the next free process. A process that crashes or hangs is replaced without affecting other
+    rounds. One that is merely late finishes its call, but no round waits for it.
 
     Args:
         count: The number of processes.
-        matchers: The plug-ins that may solve rounds, as "module:function". The processes import nothing else.
-
-    Attributes:
-        shared: Whether several markets use the processes. A large round then leaves one process to the other markets.
+        matchers: The plugins that may solve rounds, as "module:function". The processes import nothing else.
     """
 
     def __init__(self, count: int = 1, matchers: tuple[str, ...] = ()) -> None:
         self._matchers = matchers
-        self.shared = False
         self._count = count
 
         # The processes that have started. Each becomes free when it is ready.
@@ -89,8 +83,7 @@ class SolverProcesses:
                 before its work limit, with the best choice so far.
 
         Returns:
-            A future of the assignment. If the choice of a subproblem does not arrive in time, the round is matched
-            greedily and sets ``fell_back``. If nothing arrives, the future fails with one of SOLVER_ERRORS.
+            A future of the assignment. If none arrives in time, the future fails with one of SOLVER_ERRORS.
         """
         self.warm_up()
         return self._threads.submit(self._solve, problem, limit_s)
@@ -137,22 +130,8 @@ class SolverProcesses:
                 self._free.put(process)
 
     def _solve(self, problem: Problem, limit_s: float) -> Assignment:
-        """Prepare a round in one process, and spread its subproblems over several. This runs in a thread."""
-        max_processes = max(self._count - 1, 1) if self.shared else self._count
         problem = replace(problem, stop_after_s=SAFETY_STOP * limit_s)
-
-        future = self._start_call(limit_s, prepare_or_solve, problem, max_processes)
-        deadline = monotonic() + limit_s
-        prepared = future.result(limit_s)
-        if isinstance(prepared, Assignment):
-            return prepared
-
-        start_s = perf_counter()
-        choices = self._choose(problem, prepared, deadline)
-        if choices is None:
-            fallback = choose_greedily(problem, prepared.candidates, prepared.unmatched)
-            return replace(build_assignment(problem, prepared, fallback, perf_counter() - start_s), fell_back=True)
-        return build_assignment(problem, prepared, merge_choices(prepared, choices), perf_counter() - start_s)
+        return self._start_call(limit_s, solve, problem).result(limit_s)
 
     def _solve_with_matcher(self, matcher: str, problem: Problem, round_name: str, limit_s: float) -> Assignment:
         try:
@@ -161,23 +140,6 @@ class SolverProcesses:
             raise PluginError(f"the matcher {matcher} took over {limit_s:g} s for {round_name}") from None
         except BrokenExecutor:
             raise PluginError(f"the matcher {matcher} ended its process for {round_name}") from None
-
-    def _choose(self, problem: Problem, prepared: PreparedRound, deadline: float) -> list[Choice] | None:
-        """Return the best choice of each subproblem, or None if a process fails or the time runs out."""
-        calls = []
-        try:
-            for edges in prepared.subproblems:
-                subproblem = prepared.candidates.select(edges)
-                # The wait for a free process does not count towards the time limit.
-                left_s = deadline - monotonic()
-                calls.append(
-                    self._start_call(left_s, choose_best, subproblem, prepared.unmatched, len(problem.couriers))
-                )
-                deadline = monotonic() + left_s
-
-            return [future.result(max(deadline - monotonic(), 0)) for future in calls]
-        except SOLVER_ERRORS:
-            return None
 
     def _start_call(self, limit_s: float, work: Callable[..., T], *arguments: object) -> Future[T]:
         """Wait for a free process, and call a function in it. The process is free again when the call ends."""
@@ -231,14 +193,6 @@ class SolverProcesses:
 def _has_returned(call: Future[Any]) -> bool:
     """Return whether a call has returned, with a result or an error of its own."""
     return call.done() and not call.cancelled() and not isinstance(call.exception(), BrokenExecutor)
-
-
-def prepare_or_solve(problem: Problem, processes: int) -> Assignment | PreparedRound:
-    """Prepare a round in a child process. Return the assignment, or the prepared round if it has subproblems."""
-    prepared = prepare(problem, processes)
-    if prepared.subproblems:
-        return prepared
-    return build_assignment(problem, prepared, merge_choices(prepared, []))
 
 
 def _run_matcher(matcher: str, problem: Problem, round_name: str) -> Assignment:

@@ -14,8 +14,8 @@ from scipy.optimize import linear_sum_assignment
 from matching.edges.costs import compute_unmatched_cost
 from matching.edges.search import CourierTree
 from matching.problem import MISSING, Solver
+from matching.solve import min_cost_flow
 from matching.solve.round import fall_back, solve
-from matching.solve.single import min_cost_flow
 from tests.matching.problems import random_problem
 
 SIZES = st.tuples(st.integers(0, 10**6), st.integers(0, 25), st.integers(0, 25))

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from matching.edges.costs import MAX_TERM, compute_unmatched_cost
 from matching.problem import MISSING, Problem, Sharing, Weights
+from matching.solve import min_cost_flow
 from matching.solve.assignment import Assignment
 from matching.solve.round import compute_unmatched_penalty, prepare, solve
-from matching.solve.single import min_cost_flow
 from tests.matching.problems import SHARED, random_problem, under_way
 from tests.support.rounds import crowded
 from tests.support.rounds.oracle import Oracle

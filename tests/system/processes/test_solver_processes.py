@@ -1,4 +1,4 @@
-"""Solver processes give the same answer as a local call. If one fails, the round is matched greedily."""
+"""Solver processes give the same answer as a local call. One that fails is replaced."""
 
 from __future__ import annotations
 
@@ -13,9 +13,8 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from matching.problem import MISSING, Problem
-from matching.solve.choice import choose_best, choose_greedily
-from matching.solve.round import build_assignment, compute_unmatched_penalty, merge_choices, prepare, solve
+from matching.problem import Problem
+from matching.solve.round import solve
 from services.worker.dispatch import solver_processes
 from services.worker.dispatch.solver_processes import SolverProcesses
 from tests.matching.problems import random_problem
@@ -42,7 +41,7 @@ def pids(solvers: SolverProcesses) -> list[int]:
 
 
 def two_regions(seed: int = 3) -> Problem:
-    """Return a round of two separate regions, large enough to be solved in parallel."""
+    """Return a large round of two separate regions."""
     problem = random_problem(seed, 1000, 2000, max_reach_s=900.0)
     jobs = problem.jobs
     couriers = problem.couriers
@@ -67,44 +66,6 @@ def test_solver_processes_give_the_same_answer_and_are_replaced_after_a_crash(so
     assert first not in pids(solvers)
     assert second in pids(solvers)
     assert solvers.submit(problem, AMPLE_S).result(60).digest == solve(problem).digest
-
-
-def test_parts_solved_in_parallel_cost_the_same_as_the_whole(solvers) -> None:
-    problem = two_regions()
-    assert len(prepare(problem, 2).subproblems) == 2
-    apart = solvers.submit(problem, AMPLE_S).result(60)
-    whole = solve(problem)
-    assert (apart.total_cost, apart.digest, apart.fell_back) == (whole.total_cost, whole.digest, False)
-    assert np.unique(apart.edge[apart.matched]).size == (apart.edge_of_courier != MISSING).sum()
-
-
-def test_the_parts_of_a_large_round_give_the_prices_of_the_whole() -> None:
-    problem = two_regions()
-    prepared = prepare(problem, 2)
-    assert (prepared.first, len(prepared.subproblems)) == (None, 2)
-    choices = [
-        choose_best(prepared.candidates.select(edges), prepared.unmatched, len(problem.couriers))
-        for edges in prepared.subproblems
-    ]
-    apart = build_assignment(problem, prepared, merge_choices(prepared, choices))
-    whole = solve(problem)
-    assert apart.total_cost == whole.total_cost
-    assert (apart.price == whole.price).all()
-
-
-@pytest.mark.parametrize(("blow", "limit_s"), [(signal.SIGSTOP, 3.0), (signal.SIGKILL, AMPLE_S)])
-def test_if_a_solver_of_a_part_fails_the_greedy_choice_applies(solvers, blow, limit_s) -> None:
-    _, second = pids(solvers)
-    problem = two_regions()
-    os.kill(second, blow)
-    answer = solvers.submit(problem, limit_s).result(60)
-    # On a slow machine, the round finds fewer candidates before its safety stop.
-    greedy = choose_greedily(problem, answer.candidates, compute_unmatched_penalty(problem, answer.candidates))
-    assert answer.fell_back
-    assert answer.matched.any()
-    assert limit_s < AMPLE_S or answer.digest == prepare(problem).digest
-    assert answer.edge.tolist() == greedy.edge_of.tolist()
-    assert not solvers.submit(problem, AMPLE_S).result(60).fell_back
 
 
 def test_a_round_without_any_answer_in_time_fails(solvers) -> None:
@@ -138,7 +99,6 @@ def test_a_late_process_delays_no_round_and_is_replaced_only_once_it_hangs(monke
 
 
 def test_a_round_that_takes_too_long_does_not_affect_the_rounds_of_other_markets(solvers) -> None:
-    solvers.shared = True
     first, second = pids(solvers)
     os.kill(first, signal.SIGSTOP)
     slow = solvers.submit(two_regions(), 5.0)
@@ -149,14 +109,6 @@ def test_a_round_that_takes_too_long_does_not_affect_the_rounds_of_other_markets
     with pytest.raises(TimeoutError):
         slow.result(60)
     assert second in pids(solvers)
-
-
-def test_a_large_round_leaves_a_process_to_the_other_markets(solvers) -> None:
-    solvers.shared = True
-    problem = two_regions()
-    apart = solvers.submit(problem, AMPLE_S).result(60)
-    whole = solve(problem)
-    assert (apart.total_cost, apart.digest, apart.fell_back) == (whole.total_cost, whole.digest, False)
 
 
 def test_many_rounds_at_a_time_share_the_processes(solvers) -> None:

@@ -9,12 +9,6 @@ import numpy as np
 
 from geo.units import Ints
 from matching.problem import MISSING, Bools
-from matching.solve.single import primal_dual
-
-# Minimum number of jobs at which the primal-dual method is faster.
-MANY_JOBS = 1_000
-# Minimum courier-to-job ratio at which the primal-dual method is faster.
-COURIERS_PER_JOB = 1.25
 
 # Longest chain of reassignments considered for dual prices. Prices that depend on longer chains are lower bounds.
 MAX_CHAIN_LENGTH = 200
@@ -37,6 +31,10 @@ def load_solver() -> Any:
 def solve(job: Ints, courier: Ints, cost: Ints, unmatched: Ints) -> Ints:
     """Find the minimum-cost matching.
 
+    The nodes are the jobs, then the couriers, then a sink. Each job sends one unit of flow to the sink, either directly
+    or through a courier with unit capacity. Edges that cost more than leaving the job unmatched cannot be part of an
+    optimal solution, so they are pruned.
+
     Args:
         job (E,): The job of each edge.
         courier (E,): The courier of each edge.
@@ -48,21 +46,6 @@ def solve(job: Ints, courier: Ints, cost: Ints, unmatched: Ints) -> Ints:
 
     Raises:
         SolverFailed: OR-Tools found no optimal solution.
-    """
-    if unmatched.size >= MANY_JOBS and np.count_nonzero(np.bincount(courier)) >= COURIERS_PER_JOB * unmatched.size:
-        edge_of = primal_dual.solve(job, courier, cost, unmatched)
-        if edge_of is not None:
-            return edge_of
-
-    return solve_by_cost_scaling(job, courier, cost, unmatched)
-
-
-def solve_by_cost_scaling(job: Ints, courier: Ints, cost: Ints, unmatched: Ints) -> Ints:
-    """Solve the same problem as ``solve`` with OR-Tools' cost scaling, whose run time is insensitive to contention.
-
-    The nodes are the jobs, then the couriers, then a sink. Each job sends one unit of flow to the sink, either directly
-    or through a courier with unit capacity. Edges that cost more than leaving the job unmatched cannot be part of an
-    optimal solution, so they are pruned.
     """
     job_count = int(unmatched.size)
     edge_of = np.full(job_count, MISSING, np.int64)
