@@ -1,6 +1,6 @@
 """Compare the rides preset with simple baselines for a given fleet size.
 
-python -m examples.ride_baselines --cars 70 [--requests FILE]
+python -m examples.ride_baselines --cars 70 [--requests FILE] [--realistic]
 """
 
 from datetime import timedelta
@@ -16,11 +16,23 @@ from scipy.optimize import linear_sum_assignment
 
 from examples.repositioning import follow_demand
 from examples.studies import manhattan
+from geo.travel.models import great_circle_m
 from gig import research
 
 MANHATTAN_REQUESTS = 500
 # The outskirts are this fraction of the pickups, taking those furthest from the median pickup.
 OUTSKIRTS_SHARE = 0.2
+FIXED_RADIUS = {"matching.adaptive_reach": None}
+
+# These values are assumptions, not estimates from data.
+REALISTIC_PEOPLE = """
+clients.patience.assigned_grace_s = 300.0
+clients.boarding = { median_s = 45.0, sigma = 0.7 }
+couriers.acceptance = { model = "logit", intercept = 0.6, pay_per_hour = 0.05, pickup_minutes = -0.12 }
+couriers.answer = { median_s = 9.0, sigma = 0.5, silent_share = 0.03 }
+couriers.legs.sigma = 0.2
+couriers.idle = { model = "return", after_s = 300.0 }
+"""
 
 
 def by_pickup_time(problem: research.matching.MatchingProblem) -> list[tuple[int, int]]:
@@ -31,8 +43,8 @@ def by_pickup_time(problem: research.matching.MatchingProblem) -> list[tuple[int
 
 VARIANTS = [
     research.Variant("rides", "rides"),
-    research.Variant("pickup-time", "rides", matcher=by_pickup_time),
-    research.Variant("oldest-first", research.load_policy("rides", {"matching.weights.job_age": 5.0})),
+    research.Variant("pickup-time", research.load_policy("rides", FIXED_RADIUS), matcher=by_pickup_time),
+    research.Variant("oldest-first", research.load_policy("rides", FIXED_RADIUS | {"matching.weights.job_age": 5.0})),
     research.Variant("look-ahead", research.load_policy("rides", {"matching.forward.horizon": "300s"})),
     research.Variant("repositioning", "rides", advice=follow_demand),
 ]
@@ -65,20 +77,27 @@ def find_outskirts(requests: pl.DataFrame) -> list[str]:
     return requests.top_k(round(OUTSKIRTS_SHARE * len(requests)), by=north**2 + east**2)["request_id"].to_list()
 
 
-def summarise(results: research.Results, outskirts: list[str]) -> pl.DataFrame:
+def summarise(results: research.Results, requests: pl.DataFrame) -> pl.DataFrame:
     """Return one row of figures for a replay. Waits are those of the riders who were served."""
     is_served = pl.col("state") == "completed"
-    is_outer = pl.col("job_id").is_in(outskirts)
+    is_outer = pl.col("job_id").is_in(find_outskirts(requests))
+    places = requests.select("pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude")
+    trips = requests.select(job_id="request_id", trip_km=great_circle_m(*places.to_numpy().T) / 1000)
     wait_s = pl.col("wait_s")
-    return results.jobs.group_by("policy").agg(
-        served=is_served.sum(),
-        wait_s=wait_s.mean(),
-        approach_s=(pl.col("pickup_time") - pl.col("assign_time")).dt.total_seconds().mean(),
-        km=results.couriers["metres"].sum() / 1000,
-        centre_pct=100 * is_served.filter(~is_outer).mean(),
-        centre_p90_s=wait_s.filter(~is_outer).quantile(0.9),
-        outskirts_pct=100 * is_served.filter(is_outer).mean(),
-        outskirts_p90_s=wait_s.filter(is_outer).quantile(0.9),
+    return (
+        results.jobs.join(trips, on="job_id")
+        .group_by("policy")
+        .agg(
+            served=is_served.sum(),
+            wait_s=wait_s.mean(),
+            paid_km=pl.col("trip_km").filter(is_served).sum(),
+            to_pickup_min=results.couriers["p2_s"].sum() / 60,
+            km=results.couriers["metres"].sum() / 1000,
+            centre_pct=100 * is_served.filter(~is_outer).mean(),
+            centre_p90_s=wait_s.filter(~is_outer).quantile(0.9),
+            outskirts_pct=100 * is_served.filter(is_outer).mean(),
+            outskirts_p90_s=wait_s.filter(is_outer).quantile(0.9),
+        )
     )
 
 
@@ -87,8 +106,13 @@ def main(
     requests: Annotated[Path | None, typer.Option(exists=True, help="A CSV trace. Default: Manhattan.")] = None,
     seeds: Annotated[int, typer.Option(min=1, help="The number of replays to average.")] = 5,
     patience_s: Annotated[float, typer.Option(min=1, help="The Weibull scale of riders' patience.")] = 600,
+    realistic: Annotated[bool, typer.Option(help="Let drivers decline offers, and riders cancel a late car.")] = False,
 ) -> None:
     """Print the rides served, waits and distance under each dispatch rule."""
+    people = f'name = "people"\nclients.patience.scale_s = {patience_s}\nclients.patience.shape = 1.4\n'
+    if realistic:
+        people += REALISTIC_PEOPLE
+
     rows = []
     for seed in track(range(1, seeds + 1), "Replaying", transient=True):
         rng = np.random.default_rng(seed)
@@ -99,14 +123,14 @@ def main(
             trace = Path(folder, "rides.csv")
             rides.write_csv(trace)
             draw_shifts(rides, cars, rng).write_csv(trace.with_suffix(".shifts.csv"))
-            behaviour = Path(folder, "riders.toml")
-            behaviour.write_text(f'name = "riders"\n[clients.patience]\nscale_s = {patience_s}\nshape = 1.4', "utf-8")
+            behaviour = Path(folder, "people.toml")
+            behaviour.write_text(people, "utf-8")
 
             for variant in VARIANTS:
                 results = research.replay(trace, variant, seed=seed, behaviour=behaviour)
-                rows.append(summarise(results, find_outskirts(rides)))
+                rows.append(summarise(results, rides))
 
-    with pl.Config(tbl_cols=-1, tbl_width_chars=130, float_precision=0, tbl_hide_column_data_types=True):
+    with pl.Config(tbl_cols=-1, tbl_width_chars=150, float_precision=0, tbl_hide_column_data_types=True):
         print(pl.concat(rows).group_by("policy", maintain_order=True).mean())
 
 

@@ -45,12 +45,18 @@ COST_TERMS = {
 }
 
 
+GROWTH_PERIOD_S = 600.0
+# Beyond this lateness the weight stays constant, so that a job that is days late cannot overflow the costs.
+MAX_GROWTH_S = 7200.0
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Weights:
     """Objective weights, each expressed as seconds of pickup time per second of its term.
 
     Three weights are in plain seconds instead: ``unmatched`` is the penalty per unmatched job, ``late`` is the penalty
-    per late stop, and ``income_gap`` is the bonus for a courier who has earned nothing.
+    per late stop, and ``income_gap`` is the bonus for a courier who has earned nothing. ``overdue_growth`` is how much
+    ``overdue`` rises for every GROWTH_PERIOD_S that a stop is late, up to MAX_GROWTH_S.
     """
 
     pickup_time: float
@@ -60,6 +66,7 @@ class Weights:
     job_age: float
     unmatched: float
     overdue: float = 0.0
+    overdue_growth: float = 0.0
     late: float = 0.0
     detour: float = 0.0
     deadhead: float = 0.0
@@ -70,6 +77,11 @@ class Weights:
     def slower(self) -> float:
         """The ``detour`` weight for a slow trip: at least the pickup weight, since the client waits either way."""
         return max(self.detour, self.pickup_time)
+
+    @property
+    def max_overdue(self) -> float:
+        """The ``overdue`` weight of a stop that is at least MAX_GROWTH_S late."""
+        return self.overdue + self.overdue_growth * MAX_GROWTH_S / GROWTH_PERIOD_S
 
     def get_signed(self, term: str) -> float:
         """Return the weight of a term, which is negative for a bonus."""

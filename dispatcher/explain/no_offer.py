@@ -10,11 +10,12 @@ import numpy as np
 from dispatcher.core.formatting import format_choice
 from dispatcher.core.times import timestamp_us
 from dispatcher.explain.sentences import compare_costs
-from dispatcher.languages import N_
+from dispatcher.languages import ENGLISH, N_
 from dispatcher.market import Market, PositionDelta, Round, queries
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.rounds.decide import get_chosen_couriers
 from dispatcher.market.rounds.filter_counts import filter_to_proto
+from dispatcher.market.rounds.waits import describe_narrowed_reach
 from dispatcher.market.state.quarantine import QuarantinedItems
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -24,6 +25,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from matching.edges.costs import TERMS
 from matching.edges.graph import Candidates
 from matching.filters.registry import FILTERS, EligibilityFilter
+from matching.problem import Problem
 from matching.solve.candidates import find_eligible_pairs
 from matching.solve.round import hash_candidates, prepare, solve
 
@@ -153,9 +155,14 @@ class Reruns:
 
         edge = _find_cheapest_edge(candidates, job_index, courier_index)
         if edge is None:
-            removed_by = _find_removing_filter(market, self, positions, as_of, candidates.removed[job_index])
+            problem = matching_round.problem
+            pair_problem = market.build_pair_problem(self.job_id, self.courier_id, positions, as_of)
+            pair_problem = replace(pair_problem, max_reach_s=problem.reach_s().item(job_index), widest_reach_s=0.0)
+            removed_by = _find_removing_filter(pair_problem, candidates.removed[job_index])
             result.gate = filter_to_proto(removed_by)
             result.sentence = f"You were not compared: {FILTERS[removed_by].why_no_offer}."
+            if removed_by is EligibilityFilter.REACH:
+                result.sentence = f"{result.sentence} {describe_narrowed_reach(problem, job_index, ENGLISH)}".rstrip()
             return result
 
         result.cost = int(candidates.cost[edge])
@@ -264,14 +271,11 @@ def _find_cheapest_edge(candidates: Candidates, job_index: int, courier_index: i
     return int(edges[np.argmin(candidates.cost[edges])])
 
 
-def _find_removing_filter(
-    market: Market, reruns: Reruns, positions: PositionDelta, as_of: int, removed_counts: Ints
-) -> EligibilityFilter:
+def _find_removing_filter(pair_problem: Problem, removed_counts: Ints) -> EligibilityFilter:
     """Return the filter that removed the courier, given how many couriers each filter removed in the round.
 
     If the courier alone passes every filter, the cause is the queue of a zone, the time limit, or nearer couriers.
     """
-    pair_problem = market.build_pair_problem(reruns.job_id, reruns.courier_id, positions, as_of)
     removed_alone = find_eligible_pairs(pair_problem).removed[0]
     if removed_alone.any():
         return next(number for number in FILTERS if removed_alone[number])

@@ -162,6 +162,21 @@ def _describe_matching(policy: policy_pb.Policy, language: Language, today: str)
     matching = policy.matching
     weights = get_policy_weights(policy, today)
 
+    adaptive = matching.adaptive_reach
+    if 0 < adaptive.min_fraction < 1:
+        message = N_(
+            "When at least {count} couriers are working and fewer than {share} of them are available, you may be "
+            "offered only nearer jobs. The limit for the drive to a new job's pickup falls from {usual} to as "
+            "little as {radius}, and rises while the job waits. Bookings and queue zones are exempt."
+        )
+        yield language.gettext(
+            message,
+            count=adaptive.min_couriers,
+            share=quantities.format_percent(100 * adaptive.available_share, language),
+            usual=_format_duration(matching.max_reach, language),
+            radius=language.duration(adaptive.min_fraction * duration_us(matching.max_reach) / SECOND),
+        )
+
     if matching.matcher:
         message = N_("The operator's own algorithm {matcher} chooses among the couriers who can take a job.")
         yield language.gettext(message, matcher=matching.matcher)
@@ -218,6 +233,10 @@ def describe_cost_rules(policy: policy_pb.Policy, language: Language = ENGLISH, 
         (
             weights.slower,
             N_("Each second that you need longer for the trip than the fastest courier adds {number} s as a detour."),
+        ),
+        (
+            weights.overdue_growth,
+            N_("The weight of a late arrival rises by {number} for every 10 minutes of lateness, for up to 2 hours."),
         ),
         (weights.unmatched, N_("Leaving a job without a courier in a round normally costs {number} s.")),
         (weights.job_age, N_("Each second that a job has waited adds {number} s to the cost of leaving it.")),

@@ -3,7 +3,7 @@
 - pickup_time: how long the courier takes to reach each new pickup.
 - lateness: how far the pickup falls behind the time that the client requested.
 - overdue: tardiness against the promised or requested time at each stop, including stops already accepted.
-  ``Weights.late`` adds a fixed penalty per late stop on a route.
+  ``Weights.overdue_growth`` makes this cost convex, and ``Weights.late`` adds a fixed penalty per late stop on a route.
 - detour: excess ride time over the direct trip, plus any delay to accepted stops.
 - waiting_at_pickup: how long the courier waits for the job to be ready or for a later time window to open.
 - deadhead: travel time in excess of the jobs' direct trips.
@@ -20,12 +20,14 @@ fastest courier in the round. A slower courier's extra time therefore counts as 
 
 from __future__ import annotations
 
+from functools import reduce
+
 import numpy as np
 
 from geo.units import Floats, Ints
 from matching.problem import TOLERANCE_S, Problem, Weights
 from matching.schedule import Points, Schedule, to_finite
-from matching.terms import COST_TERMS
+from matching.terms import COST_TERMS, GROWTH_PERIOD_S, MAX_GROWTH_S
 
 # Maximum number of pickups used to estimate the return trip, sampled evenly from the waiting jobs.
 SAMPLED_PICKUPS = 32
@@ -140,7 +142,7 @@ def compute_pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floa
 
     # These three values require scheduling the whole ride, so compute them only if the round needs them.
     zeros = np.zeros(job.size)
-    overdue_s = zeros
+    overdue = zeros
     waits_s = zeros
     courier_time = zeros
     if _has_promises(problem) or weights.courier_time or jobs.stops is not None:
@@ -148,7 +150,7 @@ def compute_pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floa
         pace = couriers.pace[courier]
         ride = rides.for_couriers(job, courier)
         waits_s = ride.waits_s(pickup_s)
-        overdue_s = ride.late_s(pickup_s)
+        overdue = _compute_tardiness_cost(weights, ride.late_s(pickup_s))
         if weights.courier_time:
             end_s = pickup_s + ride.ride_s + waits_s + rides.stay_s[job]
             before_s = start_s + estimate_return_s(problem, couriers.latitude, couriers.longitude)[courier] * pace
@@ -159,7 +161,7 @@ def compute_pair_terms(problem: Problem, job: Ints, courier: Ints, seconds: Floa
     return stack(
         pickup_time=weights.pickup_time * (start_s + seconds),
         lateness=weights.lateness * (pickup_s - ready_s),
-        overdue=weights.overdue * overdue_s,
+        overdue=overdue,
         detour=_compute_detour_cost(weights, waits_s, extra_trip_s),
         waiting_at_pickup=weights.waiting_at_pickup * (pickup_s - earliest_pickup_s + waits_s),
         deadhead=weights.deadhead * (seconds + extra_trip_s),
@@ -229,12 +231,24 @@ def compute_route_terms(
 
 def compute_overdue_cost(weights: Weights, after_promise_s: Floats) -> Floats:
     """Return the ``overdue`` term in seconds, given how long after its promised time each stop is served."""
-    cost: Floats = weights.overdue * np.maximum(after_promise_s, 0)
+    cost = _compute_tardiness_cost(weights, [np.maximum(after_promise_s, 0)])
     if not weights.late:
         return cost
 
     is_late = after_promise_s > TOLERANCE_S
     return cost + weights.late * is_late
+
+
+def _compute_tardiness_cost(weights: Weights, late_by_stop_s: list[Floats]) -> Floats:
+    """Return the total cost of serving stops late. It is quadratic up to MAX_GROWTH_S, then linear (a Huber loss)."""
+    cost: Floats = weights.overdue * reduce(np.add, late_by_stop_s)
+    if not weights.overdue_growth:
+        return cost
+
+    for late_s in late_by_stop_s:
+        growing_s = np.minimum(late_s, MAX_GROWTH_S)
+        cost += weights.overdue_growth * growing_s / GROWTH_PERIOD_S * (late_s - growing_s / 2)
+    return cost
 
 
 def _compute_route_time_cost(
@@ -284,15 +298,15 @@ def compute_unmatched_cost(problem: Problem) -> Ints:
 
     if _has_promises(problem) and len(problem.couriers):
         fastest = problem.rides().at_pace(np.arange(len(jobs)), problem.couriers.pace.min(keepdims=True))
-        late_s = fastest.late_s(np.maximum(jobs.ready_in_s, 0))
-        seconds += weights.overdue * np.where(np.isfinite(late_s), late_s, 0)
+        unavoidable = _compute_tardiness_cost(weights, fastest.late_s(np.maximum(jobs.ready_in_s, 0)))
+        seconds += np.where(np.isfinite(unavoidable), unavoidable, 0)
 
     return _to_thousandths(seconds)
 
 
 def _has_promises(problem: Problem) -> bool:
     """Return whether lateness is penalised and any open job could be late."""
-    if not problem.weights.overdue:
+    if not problem.weights.max_overdue:
         return False
     return problem.jobs.stops is not None or bool(np.isfinite(problem.jobs.due_in_s).any())
 

@@ -87,13 +87,13 @@ class RideTimes:
         ride_s, earliest_s, *_ = self.stops[-1]
         return np.maximum(earliest_s - (pickup_s + ride_s), 0)
 
-    def late_s(self, pickup_s: Floats) -> Floats:
-        """Return the total lateness of all stops. Shapes broadcast."""
+    def late_s(self, pickup_s: Floats) -> list[Floats]:
+        """Return the lateness of each stop. Shapes broadcast."""
         lateness_s: list[Floats] = []
         for ride_s, earliest_s, due_s, _ in self.stops:
             served_s = np.maximum(pickup_s + ride_s, earliest_s)
             lateness_s.append(np.maximum(served_s - due_s, 0))
-        return reduce(np.add, lateness_s)
+        return lateness_s
 
 
 @dataclass(frozen=True, slots=True)

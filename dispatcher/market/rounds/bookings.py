@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from dispatcher.core.times import HOUR_US, SECOND, set_time
+from dispatcher.core.times import HOUR_US, SECOND, set_time, timestamp_us
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import FIRST, LAST, PARCEL
 from dispatcher.market.rounds.problem import BookedWork, Round, build_problem, delay_overdue_couriers
@@ -39,7 +39,7 @@ def list_bookings(state: MarketState, now_us: int, left_out: Collection[str]) ->
     rows = {}
     for job_id in state.queue:
         row = state.queue[job_id]
-        if row.is_parcel or row.ready_us > now_us:
+        if row.is_parcel or state.jobs[job_id].is_booking:
             rows[job_id] = row
     if not (rows or state.scheduled):
         return rows
@@ -62,7 +62,10 @@ def _is_booked(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us: int)
     # The queue of a zone decides who gets a job there, and a meal needs the route search.
     is_plannable = job.kind == types_pb.JOB_KIND_RIDE or job.goods == types_pb.GOODS_EXPRESS
     is_free = row.queue_zone == MISSING and not job.reservation.offer_id
-    return is_plannable and job.is_booking and is_free and row.ready_us > now_us
+    urgent_from_us = row.ready_us
+    if state.policy.matching.plan_open_windows:
+        urgent_from_us = max(urgent_from_us, timestamp_us(job.stops[FIRST].before))
+    return is_plannable and job.is_booking and is_free and now_us < urgent_from_us
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,13 @@ from dispatcher.market.rounds.offers import (
     link_wave,
 )
 from dispatcher.market.rounds.plan_checks import has_basis_changed
-from dispatcher.market.rounds.problem import Round, build_problem, delay_overdue_couriers, select_couriers
+from dispatcher.market.rounds.problem import (
+    Round,
+    build_problem,
+    compute_reach_fraction,
+    delay_overdue_couriers,
+    select_couriers,
+)
 from dispatcher.market.shared.client_limits import find_yielding_jobs
 from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.deadlines import Due
@@ -83,8 +89,7 @@ def open_round(
             return None
 
     problem = build_problem(state, numbers, sharing, positions, now_us, queue)
-    if bookings is not None:
-        problem = replace(problem, bookings=bookings)
+    problem = replace(problem, bookings=bookings, reach_fraction=compute_reach_fraction(state, queue, numbers))
     problem = delay_overdue_couriers(problem, state, numbers, now_us)
     if problem.solver is Solver.ROUTE_SEARCH:
         problem = replace(problem, expiring=_find_expiring_jobs(state, queue, now_us))

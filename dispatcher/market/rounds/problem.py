@@ -26,7 +26,7 @@ from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.travel.plans import count_urgent_jobs, find_overdue_stops, left_us
 from dispatcher.pricing.terms import build_weights, pays_driving
-from geo.units import Ints
+from geo.units import Floats, Ints
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import (
     MISSING,
@@ -40,6 +40,8 @@ from matching.problem import (
 
 # The reach of a job that has waited long, as a multiple of the policy's max_reach.
 MAX_REACH_FACTOR = 4
+# With more available couriers than this for each waiting job, a long pickup deprives nobody, however busy the fleet is.
+AMPLE_COURIERS_PER_JOB = 4
 
 _SOLVERS = require_exhaustive(
     {
@@ -187,6 +189,33 @@ def build_problem(
     )
 
 
+def compute_reach_fraction(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) -> Floats | float:
+    """Return ``Problem.reach_fraction`` under the policy's adaptive reach.
+
+    Args:
+        state: The market's state.
+        queue: The rows of the jobs, by id.
+        numbers: All couriers of the round, who count as available, shape (n,). The rest of the fleet consists of the
+            other couriers with jobs.
+    """
+    if not state.policy.matching.HasField("adaptive_reach"):
+        return 1.0
+
+    adaptive = state.policy.matching.adaptive_reach
+    if numbers.size > AMPLE_COURIERS_PER_JOB * len(state.queue):
+        return 1.0
+
+    job_counts = state.columns.jobs
+    fleet_size = numbers.size + np.count_nonzero(job_counts) - np.count_nonzero(job_counts[numbers])
+    ample_count = adaptive.available_share * fleet_size
+    if fleet_size < adaptive.min_couriers or numbers.size >= ample_count:
+        return 1.0
+
+    fraction = adaptive.min_fraction + (1 - adaptive.min_fraction) * numbers.size / ample_count
+    is_exempt = [state.jobs[job_id].is_booking or row.queue_zone != MISSING for job_id, row in queue.items()]
+    return np.where(is_exempt, 1.0, fraction)
+
+
 def delay_overdue_couriers(problem: Problem, state: MarketState, numbers: Ints, now_us: int) -> Problem:
     """Return the problem with the start of each overdue courier delayed by the time that they are overdue.
 
@@ -201,10 +230,11 @@ def delay_overdue_couriers(problem: Problem, state: MarketState, numbers: Ints, 
         return problem
 
     by_us = now_us - duration_us(matching.overdue_after)
-    starts_in_s = problem.couriers.starts_in_s.copy()
+    overdue_s = np.zeros(len(state.columns.ids))
     for number, stop in find_overdue_stops(state, by_us).items():
-        starts_in_s[numbers == number] += (by_us - left_us(state, stop)) / SECOND
+        overdue_s[number] = (by_us - left_us(state, stop)) / SECOND
 
+    starts_in_s = problem.couriers.starts_in_s + overdue_s[numbers]
     return replace(problem, couriers=replace(problem.couriers, starts_in_s=starts_in_s))
 
 

@@ -13,7 +13,12 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import NEVER, format_stop_name
 from dispatcher.market.rounds.assigned import iter_open_proposals
 from dispatcher.market.rounds.filter_counts import count_removed_by_filter, to_filter_counts
-from dispatcher.market.rounds.problem import build_problem, delay_overdue_couriers, select_couriers
+from dispatcher.market.rounds.problem import (
+    build_problem,
+    compute_reach_fraction,
+    delay_overdue_couriers,
+    select_couriers,
+)
 from dispatcher.market.shared.client_limits import find_yielding_jobs
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -64,20 +69,24 @@ def explain_wait(
     all_numbers, _ = select_couriers(state, now_us)
     stale = all_numbers.size - numbers.size
     removed = {EligibilityFilter.POSITION: stale} if stale else {}
+    radius_note = ""
     if numbers.size:
         rows = {job_id: state.build_job_row(job_id)}
         problem = build_problem(state, numbers, sharing, positions, now_us, rows)
+        problem = replace(problem, reach_fraction=compute_reach_fraction(state, rows, numbers))
         problem = delay_overdue_couriers(problem, state, numbers, now_us)
         if for_client:
             problem = replace(problem, couriers=coarsen_couriers(state, problem.couriers))
         candidates = find_eligible_pairs(problem)
         removed = count_removed_by_filter(candidates.removed[0], stale)
+        if EligibilityFilter.REACH in removed:
+            radius_note = describe_narrowed_reach(problem, 0, language)
 
     removed = dict(sorted(removed.items(), key=lambda count: -count[1]))
     considered = int(numbers.size) + stale
     eligible = considered - sum(removed.values())
 
-    sentence = _describe_counts(considered, eligible, removed, language)
+    sentence = f"{_describe_counts(considered, eligible, removed, language)} {radius_note}".rstrip()
     if state.planning.planned.get(job_id) in numbers.tolist():
         if any(job_id in proposal.job_ids for proposal in iter_open_proposals(state)):
             sentence = language.gettext(PROPOSED) + " " + sentence
@@ -92,6 +101,20 @@ def explain_wait(
         couriers_eligible=eligible,
         gates=to_filter_counts(removed),
         sentence=sentence,
+    )
+
+
+def describe_narrowed_reach(problem: Problem, job: int, language: Language) -> str:
+    """Return a sentence about a job's pickup radius if a shortage has narrowed it, otherwise an empty string."""
+    radius_s = problem.reach_s().item(job)
+    usual_s = replace(problem, reach_fraction=1.0).reach_s().item(job)
+    if radius_s == usual_s:
+        return ""
+
+    return language.gettext(
+        "With few couriers available, the limit for the drive to the pickup is {radius} instead of {usual}.",
+        radius=language.duration(radius_s),
+        usual=language.duration(usual_s),
     )
 
 

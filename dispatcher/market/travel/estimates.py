@@ -64,7 +64,8 @@ def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
 
         # With ``promise.keep``, matching rejects shared trips that would be late. The estimator would then see only
         # fast trips, and tighten its promises until no job is shared. So the policy's fixed formula is a lower bound.
-        if matching.promise.keep and (matching.sharing.under_way or matching.sharing.jobs_per_offer > 1):
+        is_shared = matching.sharing.under_way or matching.sharing.jobs_per_offer > 1
+        if matching.promise.allowance_is_minimum or (matching.promise.keep and is_shared):
             promise_us = max(promise_us, compute_promise_us(job, state.job_rules, inputs.ready_us) or 0)
 
     job.arrival.probability = probability

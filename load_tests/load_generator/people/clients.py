@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Iterator
+from collections.abc import Awaitable, Collection, Iterator
 from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import TypeVar
@@ -19,7 +19,7 @@ from gig.v1 import types_pb2 as types_pb
 from load_tests.load_generator.people.people import DISCONNECTED_CODES, People, build_retries
 from load_tests.load_generator.people.run_context import RunContext
 from load_tests.simulation.behaviour.orders import Request, build_spec
-from load_tests.simulation.behaviour.population import GIVE_UP_REASON, WAITING
+from load_tests.simulation.behaviour.population import GIVE_UP_REASON
 from services.runtime.tasks import end_tasks, start_task
 
 T = TypeVar("T")
@@ -122,9 +122,9 @@ class Clients:
         if self._run.riders_watch:
             start_task(self._watch(request.client_id, job.job_id), self._watches)
 
-        give_up_us = self._run.population.draw_give_up_us(request.number, job)
-        if give_up_us is not None and not self._settling:
-            start_task(self._give_up(request.client_id, job.job_id, reference, give_up_us), self._give_up_tasks)
+        if not self._settling:
+            for at_us, states in self._run.population.list_cancellations(request.number, job):
+                start_task(self._give_up(request.client_id, job.job_id, reference, at_us, states), self._give_up_tasks)
 
     async def _watch(self, client_id: str, job_id: str) -> None:
         """Follow a job until it ends, and record the time to its first state."""
@@ -197,8 +197,8 @@ class Clients:
             with suppress(CallError):  # The market may not allow tips.
                 await self._time_call("AddTip", rider.tip(job.job_id, amount))
 
-    async def _give_up(self, client_id: str, job_id: str, reference: str, at_us: int) -> None:
-        """Cancel the job at a market time, if it still has no courier."""
+    async def _give_up(self, client_id: str, job_id: str, reference: str, at_us: int, states: Collection[int]) -> None:
+        """Cancel the job at a market time, if it is then in one of ``states``."""
         acks = self._run.acks
         due_s = self._run.clock.to_seconds(at_us)
         await self._run.clock.sleep_until(due_s)
@@ -210,7 +210,7 @@ class Clients:
         try:
             job = await self._time_call("GetJob", rider.job(job_id), due_s)
             is_assigned = job.state in (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP)
-            if job.state in WAITING or (is_assigned and self._run.cancels_assigned):
+            if job.state in states or (is_assigned and self._run.cancels_assigned):
                 cancel_call = rider.cancel(job_id, GIVE_UP_REASON, request_id=f"cancel-{reference}")
                 await self._time_call("CancelJob", cancel_call)
                 acks.cancelled[job_id] = client_id

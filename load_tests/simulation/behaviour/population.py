@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from dispatcher.core.money import get_minor_units_per_unit
 from dispatcher.core.plugins import Plugin
@@ -69,7 +69,7 @@ class Population:
         )
         return draw(self.seed, RngStream.ORDER, row) < self.probability(choice)
 
-    def draw_give_up_us(self, row: int, job: job_pb.Job) -> int | None:
+    def _draw_give_up_us(self, row: int, job: job_pb.Job) -> int | None:
         """Return the market time at which the client cancels a job without a courier, or None if it ends first."""
         model = self.behaviour.clients.patience
         is_delivery = job.kind == types_pb.JOB_KIND_DELIVERY
@@ -89,6 +89,18 @@ class Population:
         if patience_us >= max_wait_us:
             return None
         return max(timestamp_us(job.place_time), _get_wait_start_us(job), _announced_pickup_us(job)) + patience_us
+
+    def list_cancellations(self, row: int, job: job_pb.Job) -> list[tuple[int, Collection[int]]]:
+        """Return the market times at which the client cancels a job, each with the job states in which they do so."""
+        give_up_us = self._draw_give_up_us(row, job)
+        if give_up_us is None:
+            return []
+
+        grace_s = self.behaviour.clients.patience.assigned_grace_s
+        if grace_s is None:
+            return [(give_up_us, WAITING)]
+        last_us = give_up_us + round(grace_s * self.pace * SECOND)
+        return [(give_up_us, WAITING), (last_us, {*WAITING, job_pb.JOB_STATE_ASSIGNED})]
 
     def draw_answer_delay_us(self, offer: offer_pb.Offer, courier: int, row: int) -> int | None:
         """Return the market microseconds until the courier answers, or None if the offer times out first."""

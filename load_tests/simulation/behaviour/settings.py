@@ -178,10 +178,18 @@ class Usual(Model):
 
 
 class Patience(Model):
-    """Seconds until a client without a courier gives up: Weibull. ``scale_s`` None: clients never give up."""
+    """How long clients wait before they cancel: a Weibull distribution.
+
+    Attributes:
+        scale_s: The scale in seconds, or None if clients never give up.
+        shape: The shape parameter.
+        assigned_grace_s: How much longer clients wait for an assigned courier to arrive before cancelling anyway, or
+            None if they never cancel once they have a courier.
+    """
 
     scale_s: Positive | None = None
     shape: Positive = 1.0
+    assigned_grace_s: NonNegative | None = None
 
 
 class Boarding(Model):

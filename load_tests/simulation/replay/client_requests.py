@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 
 from dispatcher.core.commands import Command
@@ -34,6 +34,7 @@ class ClientRequests:
         population: Makes the clients' choices.
         outlook: Provides the usual prices, and counts the clients who order. None if every client orders.
         on_not_ordered: Called with the time for each client who sees the price and the wait, and does not order.
+        on_courier_released: Called with the courier's id and the time when a client cancels an assigned job.
 
     Attributes:
         refused: The number of refused commands, by reason.
@@ -46,10 +47,12 @@ class ClientRequests:
         population: Population,
         outlook: Outlook | None,
         on_not_ordered: Callable[[int], None],
+        on_courier_released: Callable[[str, int], None],
     ) -> None:
         self._outlook = outlook
         self._population = population
         self._on_not_ordered = on_not_ordered
+        self._on_courier_released = on_courier_released
         self._simulation = simulation
         self._scenario = scenario
         self._requests = scenario.day.requests
@@ -148,9 +151,8 @@ class ClientRequests:
             return
 
         self._simulation.apply(events)
-        give_up_us = self._population.draw_give_up_us(row, job)
-        if give_up_us is not None:
-            self._simulation.schedule(give_up_us, Priority.CANCEL, partial(self._give_up, job_id, client_id))
+        for at_us, states in self._population.list_cancellations(row, job):
+            self._simulation.schedule(at_us, Priority.CANCEL, partial(self._give_up, job_id, states))
 
     def _will_order(self, row: int, job: job_pb.Job, outlook: Outlook, now: int) -> bool:
         """Return whether the client orders, given the job's price and the expected wait for a courier."""
@@ -169,11 +171,16 @@ class ClientRequests:
         scenario = self._scenario
         return build_spec(scenario.day.build_request(row), scenario.behaviour, scenario.policy)
 
-    def _give_up(self, job_id: str, client_id: str, now: int) -> None:
+    def _give_up(self, job_id: str, states: Collection[int], now: int) -> None:
         job = queries.jobs(self._simulation.market).get(job_id)
-        if job is not None and job.state in WAITING:
-            cancel = Command(CancelJobRequest(job_id=job_id, client_id=client_id, reason=GIVE_UP_REASON))
-            self._simulation.decide(cancel, now)
+        if job is None or job.state not in states:
+            return
+
+        courier_id = "" if job.state in WAITING else job.courier_id
+        cancel = CancelJobRequest(job_id=job_id, client_id=job.client_id, reason=GIVE_UP_REASON)
+        self._simulation.decide(Command(cancel), now)
+        if courier_id:
+            self._on_courier_released(courier_id, now)
 
     def _decide(self, command: Command, now: int) -> None:
         """Carry out a command that the policy may not allow."""

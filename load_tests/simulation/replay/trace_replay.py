@@ -94,7 +94,7 @@ class TraceReplay(Simulation):
         )
         outlook = Outlook(scenario) if may_react else None
         self._hours = WorkingHours(self, outlook) if outlook else None
-        self._clients = ClientRequests(self, scenario, self._population, outlook, on_not_ordered)
+        self._clients = ClientRequests(self, scenario, self._population, outlook, on_not_ordered, self._redirect)
         self._reviews = RecordedReviews(self, day)
 
         self._row_by_job = {job_id: row for row, job_id in enumerate(day.requests.ids)}
@@ -337,6 +337,18 @@ class TraceReplay(Simulation):
         departure = courier.departure
         self.schedule(courier.arrive_us, Priority.PROGRESS, lambda at_us: self._arrive(courier, departure, at_us))
 
+    def _redirect(self, courier_id: str, now: int) -> None:
+        """Send a courier to their next stop, or stop them where they are, after a client has cancelled."""
+        courier = self._couriers[courier_id]
+        if not self._records[courier_id].plan:
+            courier.stand(*courier.position_at(now))
+            self._become_idle(courier, now)
+            return
+
+        self._drive_on(courier, now)
+        if courier.leaving:
+            self._leave_if_possible(courier, now)
+
     def _compute_trip_s(
         self, courier: SimulatedCourier, stop: StopKey, latitude: float, longitude: float, now: int
     ) -> float:
@@ -471,8 +483,11 @@ class TraceReplay(Simulation):
 
         if self._records[courier.courier_id].plan:
             self._drive_on(courier, now)
-            return
+        else:
+            self._become_idle(courier, now)
 
+    def _become_idle(self, courier: SimulatedCourier, now: int) -> None:
+        courier.heading = None
         self._moved_ids.add(courier.courier_id)
         if courier.leaving:
             self._leave_if_possible(courier, now)

@@ -132,7 +132,8 @@ class RouteSearch:
         self._rank = rank_in_group(job)
         self._keys = np.sort(job * len(costs.problem.couriers) + courier)
 
-        max_weight = max([1.0, *map(abs, costs.problem.weights.per_second().values())])
+        weights = costs.problem.weights
+        max_weight = max(1.0, weights.max_overdue, *map(abs, weights.per_second().values()))
         self._unplanned_s = unmatched / MILLI + max_weight * UNPLANNED_S
 
         # Seed from the round's time so that results are reproducible on any machine.

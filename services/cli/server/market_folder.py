@@ -235,9 +235,12 @@ VALUES_BY_KIND: dict[Kind, dict[str, object]] = {
 [matching]
 batch_window = "10s"  # between two searches for couriers
 
+[matching.weights]
+overdue_growth = 2.0  # the later an order is, the more a further delay counts
+
 # An order without a time of its own is promised for its trip plus this allowance, or for later on busy days.
 [matching.promise]
-keep = true
+allowance_is_minimum = true
 allowance = "{allowance_s}s\"""",
     },
     "rides": {

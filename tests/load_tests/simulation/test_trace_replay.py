@@ -152,6 +152,20 @@ def test_clients_cancel_without_couriers(noon: Trace, size: Size) -> None:
     assert record.states["cancelled"] > size(20, 100)
 
 
+@pytest.mark.parametrize("preset", ["plain", "shared", *full_only("delivery")])
+def test_clients_cancel_a_courier_who_has_not_arrived_after_the_grace(noon: Trace, preset: str) -> None:
+    behaviour = settings.parse('name = "x"\n[clients.patience]\nscale_s = 200.0\nassigned_grace_s = 30.0', "x")
+    slow = settings.parse('name = "x"\n[couriers.legs]\nmedian = 3.0', "x").couriers
+    log, record, _ = replayed(noon, policies.load(preset), behaviour.model_copy(update={"couriers": slow}))
+
+    jobs = record.jobs().to_pylist()
+    cancelled = [job for job in jobs if job["state"] == "cancelled" and job["assign_time"]]
+    assert cancelled
+    assert not any(job["arrive_time"] for job in cancelled)
+    assert {job["state"] for job in jobs} <= {"cancelled", "completed"}
+    assert not violations(log)
+
+
 @pytest.mark.full
 def test_couriers_move_to_surge_zones(noon: Trace) -> None:
     behaviour = settings.parse(

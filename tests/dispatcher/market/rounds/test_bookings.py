@@ -11,7 +11,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.explain.no_offer import PLANNED_FOR_ANOTHER, PLANNED_FOR_YOU, Reruns
 from dispatcher.explain.privacy import redact_job_for_client
-from dispatcher.market import Market, queries
+from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
 from dispatcher.policy.loading import apply_changes
 from gig.v1 import job_pb2 as job_pb
@@ -281,3 +281,18 @@ def test_a_parcel_that_is_ready_only_after_its_deadline_is_still_offered() -> No
     ready_time = timestamp(harness.now + 1200 * SECOND)
     harness.do(Command(ReportReadyRequest(job_id="job", reporter_id="ann", ready_time=ready_time), role="client"))
     assert [job.job_id for job in wait_for_offer(harness).jobs] == ["job"]
+
+
+@pytest.mark.parametrize(
+    ("plans_open_windows", "after_s", "is_planned"), [(True, 300, True), (True, 700, False), (False, 300, False)]
+)
+def test_a_booking_stays_in_the_plan_while_its_pickup_window_is_open(plans_open_windows, after_s, is_planned) -> None:
+    harness = market(changes=f"matching.plan_open_windows = {str(plans_open_windows).lower()}")
+    book(harness, pickup_before=timestamp(harness.now + 4200 * SECOND))
+    harness.wait(3600 + after_s)
+    harness.online("bo")
+
+    round_ = harness.market.open_round(PositionDelta.none(), harness.now)
+    assert (round_.booked is not None) == is_planned
+    harness.round()
+    assert harness.state() == "OFFERED"
