@@ -101,7 +101,7 @@ def _build_topics(policy: policy_pb.Policy, language: Language, is_mixed: bool, 
             language.gettext(automated_decisions),
             language.gettext(hidden_ratings, time=_format_duration(policy.ratings.window, language)),
         ],
-        list(_describe_matching(policy, language, today)),
+        [*_describe_matching(policy, language, today), *_describe_adaptive_reach(policy.matching, language)],
         list(_describe_declining(policy, language)),
         *_build_pay_topics(policy, language, is_mixed, today),
         [language.gettext(held_payments)],
@@ -162,21 +162,6 @@ def _describe_matching(policy: policy_pb.Policy, language: Language, today: str)
     matching = policy.matching
     weights = get_policy_weights(policy, today)
 
-    adaptive = matching.adaptive_reach
-    if 0 < adaptive.min_fraction < 1:
-        message = N_(
-            "When at least {count} couriers are working and fewer than {share} of them are available, you may be "
-            "offered only nearer jobs. The limit for the drive to a new job's pickup falls from {usual} to as "
-            "little as {radius}, and rises while the job waits. Bookings and queue zones are exempt."
-        )
-        yield language.gettext(
-            message,
-            count=adaptive.min_couriers,
-            share=quantities.format_percent(100 * adaptive.available_share, language),
-            usual=_format_duration(matching.max_reach, language),
-            radius=language.duration(adaptive.min_fraction * duration_us(matching.max_reach) / SECOND),
-        )
-
     if matching.matcher:
         message = N_("The operator's own algorithm {matcher} chooses among the couriers who can take a job.")
         yield language.gettext(message, matcher=matching.matcher)
@@ -211,6 +196,23 @@ def _describe_matching(policy: policy_pb.Policy, language: Language, today: str)
     if weights.income_gap:
         message = N_("If you have earned less per hour than the average, your cost is up to {seconds} s lower.")
         yield language.gettext(message, seconds=quantities.format_number(weights.income_gap, language))
+
+
+def _describe_adaptive_reach(matching: policy_pb.MatchingPolicy, language: Language) -> Iterator[str]:
+    adaptive = matching.adaptive_reach
+    if 0 < adaptive.min_fraction < 1:
+        message = N_(
+            "When at least {count} couriers are working and fewer than {share} of them are available, you may be "
+            "offered only nearer jobs. The limit for the drive to a new job's pickup falls from {usual} to as "
+            "little as {radius}, and rises while the job waits. Bookings and queue zones are exempt."
+        )
+        yield language.gettext(
+            message,
+            count=adaptive.min_couriers,
+            share=quantities.format_percent(100 * adaptive.available_share, language),
+            usual=_format_duration(matching.max_reach, language),
+            radius=language.duration(adaptive.min_fraction * duration_us(matching.max_reach) / SECOND),
+        )
 
 
 def describe_cost_rules(policy: policy_pb.Policy, language: Language = ENGLISH, today: str = "") -> list[str]:

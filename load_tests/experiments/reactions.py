@@ -9,7 +9,7 @@ from load_tests.simulation.behaviour.settings import Behaviour
 
 REACTION_TEXTS = {
     "order": "clients order or not by price and wait",
-    "cancel": "clients give up while they have no courier",
+    "cancel": "clients cancel after a long wait",
     "work": "couriers begin and stop by earnings",
     "accept": "couriers weigh offers",
 }

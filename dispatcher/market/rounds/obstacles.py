@@ -53,7 +53,7 @@ def find_obstacles(
 
     max_reach_s = duration_us(state.policy.matching.max_reach) / SECOND
     reach_s = compute_reach_s(ready_in_s, max_reach_s, MAX_REACH_FACTOR * max_reach_s)
-    reach_s *= np.reshape(compute_reach_fraction(state, queue, numbers), (-1, 1))
+    reach_s *= np.reshape(compute_reach_fraction(state, queue, numbers, now_us), (-1, 1))
     is_too_far = seconds * get_paces(state, numbers, now_us) > reach_s + TOLERANCE_S
 
     exclusions = list_excluded_pairs(state, queue, now_us)

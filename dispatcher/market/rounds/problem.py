@@ -27,6 +27,7 @@ from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.travel.plans import count_urgent_jobs, find_overdue_stops, left_us
 from dispatcher.pricing.terms import build_weights, pays_driving
 from geo.units import Floats, Ints
+from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import (
     MISSING,
@@ -42,6 +43,8 @@ from matching.problem import (
 MAX_REACH_FACTOR = 4
 # With more available couriers than this for each waiting job, a long pickup deprives nobody, however busy the fleet is.
 AMPLE_COURIERS_PER_JOB = 4
+# A job gets its full reach back this long before it expires.
+LAST_CHANCE_US = 120 * SECOND
 
 _SOLVERS = require_exhaustive(
     {
@@ -189,31 +192,40 @@ def build_problem(
     )
 
 
-def compute_reach_fraction(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) -> Floats | float:
+def compute_reach_fraction(
+    state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, now_us: int
+) -> Floats | float:
     """Return ``Problem.reach_fraction`` under the policy's adaptive reach.
 
     Args:
         state: The market's state.
         queue: The rows of the jobs, by id.
-        numbers: All couriers of the round, who count as available, shape (n,). The rest of the fleet consists of the
-            other couriers with jobs.
+        numbers: All couriers in the round, who count as available, shape (n,). The rest of the fleet consists of the
+            other couriers with jobs or offers.
+        now_us: The market time, in microseconds.
     """
     if not state.policy.matching.HasField("adaptive_reach"):
         return 1.0
 
-    adaptive = state.policy.matching.adaptive_reach
-    if numbers.size > AMPLE_COURIERS_PER_JOB * len(state.queue):
-        return 1.0
+    is_working = state.columns.jobs > 0
+    is_working[numbers] = True
+    is_working[[state.courier_index[offer.courier_id] for offer in state.offers.open.values()]] = True
+    fleet_size = np.count_nonzero(is_working)
 
-    job_counts = state.columns.jobs
-    fleet_size = numbers.size + np.count_nonzero(job_counts) - np.count_nonzero(job_counts[numbers])
+    adaptive = state.policy.matching.adaptive_reach
     ample_count = adaptive.available_share * fleet_size
     if fleet_size < adaptive.min_couriers or numbers.size >= ample_count:
         return 1.0
 
+    urgent_count = sum(not (row.is_parcel or state.jobs[job_id].is_booking) for job_id, row in state.queue.items())
+    if numbers.size > AMPLE_COURIERS_PER_JOB * urgent_count:
+        return 1.0
+
+    def is_exempt(job: job_pb.Job, row: QueuedJob) -> bool:
+        return job.is_booking or row.queue_zone != MISSING or state.wait_limit(job) <= now_us + LAST_CHANCE_US
+
     fraction = adaptive.min_fraction + (1 - adaptive.min_fraction) * numbers.size / ample_count
-    is_exempt = [state.jobs[job_id].is_booking or row.queue_zone != MISSING for job_id, row in queue.items()]
-    return np.where(is_exempt, 1.0, fraction)
+    return np.where([is_exempt(state.jobs[job_id], row) for job_id, row in queue.items()], 1.0, fraction)
 
 
 def delay_overdue_couriers(problem: Problem, state: MarketState, numbers: Ints, now_us: int) -> Problem:

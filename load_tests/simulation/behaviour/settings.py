@@ -398,6 +398,6 @@ def _merge(first: Any, second: Any) -> Any:
 
 
 def parse(text: str, origin: str) -> Behaviour:
-    """Parse TOML. ``origin``: the name for error messages. Raises TraceError."""
+    """Parse TOML. ``origin`` appears in error messages and provides the default name. Raises TraceError."""
     with wrap_settings_errors(origin):
-        return Behaviour.model_validate(tomllib.loads(text))
+        return Behaviour.model_validate({"name": Path(origin).stem} | tomllib.loads(text))

@@ -236,7 +236,7 @@ VALUES_BY_KIND: dict[Kind, dict[str, object]] = {
 batch_window = "10s"  # between two searches for couriers
 
 [matching.weights]
-overdue_growth = 2.0  # the later an order is, the more a further delay counts
+overdue_growth = 2.0  # keeps the worst delays short, but makes more orders slightly late; 0 turns it off
 
 # An order without a time of its own is promised for its trip plus this allowance, or for later on busy days.
 [matching.promise]

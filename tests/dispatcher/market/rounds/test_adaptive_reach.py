@@ -85,6 +85,25 @@ def test_a_busy_fleet_keeps_its_radius_if_few_jobs_are_waiting(idle_count, state
     assert harness.state() == state
 
 
+def test_a_ride_gets_the_full_radius_before_it_would_expire() -> None:
+    harness = market(7, 1500)
+    harness.place()
+    for seconds, state in ((1070, "QUEUED"), (20, "OFFERED")):
+        harness.wait(seconds)
+        harness.round()
+        assert harness.state() == state
+
+
+def test_a_courier_with_an_open_offer_is_part_of_the_fleet() -> None:
+    harness = market(2, 900)
+    harness.online("cy")
+    harness.place("near")
+    harness.round()
+    harness.place()
+    harness.round()
+    assert (harness.state("near"), harness.state()) == ("OFFERED", "QUEUED")
+
+
 def test_a_job_in_a_queue_zone_is_exempt() -> None:
     zone = square(HERE[1] - 0.001, HERE[0] - 0.001, 0.002, name="station", rule="queue")
     harness = market(3, 900, collection(zone))

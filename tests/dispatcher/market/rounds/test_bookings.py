@@ -290,9 +290,17 @@ def test_a_booking_stays_in_the_plan_while_its_pickup_window_is_open(plans_open_
     harness = market(changes=f"matching.plan_open_windows = {str(plans_open_windows).lower()}")
     book(harness, pickup_before=timestamp(harness.now + 4200 * SECOND))
     harness.wait(3600 + after_s)
-    harness.online("bo")
+    harness.online("bo", north(1000))
 
     round_ = harness.market.open_round(PositionDelta.none(), harness.now)
     assert (round_.booked is not None) == is_planned
     harness.round()
     assert harness.state() == "OFFERED"
+
+
+def test_the_explanation_of_a_planned_job_uses_the_reach_of_the_plan() -> None:
+    harness = market(changes='matching.max_reach = "600s"')
+    book(harness, pickup_before=timestamp(harness.now + 7200 * SECOND))
+    harness.wait(3601)
+    harness.online("bo", FAR)
+    assert harness.market.explain_wait("job", PositionDelta.none(), harness.now).couriers_eligible == 1
