@@ -16,12 +16,12 @@ from scipy.optimize import linear_sum_assignment
 
 from examples.repositioning import follow_demand
 from examples.studies import manhattan
-from geo.travel.models import great_circle_m
 from gig import research
 
 MANHATTAN_REQUESTS = 500
 # The outskirts are this fraction of the pickups, taking those furthest from the median pickup.
 OUTSKIRTS_SHARE = 0.2
+KM_PER_DEGREE = 111.195
 FIXED_RADIUS = {"matching.adaptive_reach": None}
 
 # These values are assumptions, not estimates from data.
@@ -77,12 +77,19 @@ def find_outskirts(requests: pl.DataFrame) -> list[str]:
     return requests.top_k(round(OUTSKIRTS_SHARE * len(requests)), by=north**2 + east**2)["request_id"].to_list()
 
 
+def compute_trip_km() -> pl.Expr:
+    """Return the straight-line distance from each pickup to its drop-off."""
+    latitude = (pl.col("pickup_latitude") + pl.col("dropoff_latitude")) / 2
+    north = pl.col("dropoff_latitude") - pl.col("pickup_latitude")
+    east = (pl.col("dropoff_longitude") - pl.col("pickup_longitude")) * latitude.radians().cos()
+    return KM_PER_DEGREE * (north**2 + east**2).sqrt()
+
+
 def summarise(results: research.Results, requests: pl.DataFrame) -> pl.DataFrame:
     """Return one row of figures for a replay. Waits are those of the riders who were served."""
     is_served = pl.col("state") == "completed"
     is_outer = pl.col("job_id").is_in(find_outskirts(requests))
-    places = requests.select("pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude")
-    trips = requests.select(job_id="request_id", trip_km=great_circle_m(*places.to_numpy().T) / 1000)
+    trips = requests.select(job_id="request_id", trip_km=compute_trip_km())
     wait_s = pl.col("wait_s")
     return (
         results.jobs.join(trips, on="job_id")
