@@ -15,7 +15,7 @@ from dispatcher.core.errors import InvalidField
 from dispatcher.core.times import SECOND, duration_us
 from dispatcher.market.job_model.loads import to_amounts
 from dispatcher.market.job_model.orders import ONE_PARCEL, ONE_PERSON
-from dispatcher.market.shared.client_limits import FORGIVEN_CANCELLATIONS, find_unbacked_jobs
+from dispatcher.market.shared.client_limits import FORGIVEN_CANCELLATIONS, find_untrusted_jobs
 from dispatcher.market.shared.job_checks import check_zones
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -89,8 +89,8 @@ def estimate_availability(
     if free_numbers.size or busy_numbers.size:
         pace = float(np.median(get_paces(state, np.r_[free_numbers, busy_numbers], now_us)))
 
-    unbacked_ids = find_unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS)
-    waiting = area.list_waiting(unbacked_ids, with_passengers=is_ride)
+    untrusted_ids = find_untrusted_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS)
+    waiting = area.list_waiting(untrusted_ids, with_passengers=is_ride)
     reach_s = area.reach_s * pace
 
     # On average, a job waits half a batch window, and a courier uses half of the time to answer.
@@ -135,10 +135,10 @@ class _Area:
         """Return which positions are in the area, shape (n,)."""
         return is_in_cell(from_e7_array(latitude_e7), from_e7_array(longitude_e7), self._cell)
 
-    def list_waiting(self, unbacked_ids: set[str], *, with_passengers: bool) -> Ints:
+    def list_waiting(self, untrusted_ids: set[str], *, with_passengers: bool) -> Ints:
         """Return the numbers of the jobs with the same kind of load that wait in the area, ahead of a new job."""
         state = self._state
-        job_ids = [job_id for job_id in state.queue if job_id not in unbacked_ids]
+        job_ids = [job_id for job_id in state.queue if job_id not in untrusted_ids]
         rows = [state.queue[job_id] for job_id in job_ids]
         numbers = np.array([state.jobs[job_id].number for job_id in job_ids], np.int64)
         loads = np.array([row.load for row in rows], np.int64).reshape(-1, AMOUNTS)

@@ -33,7 +33,7 @@ from dispatcher.market.rounds.problem import (
     delay_overdue_couriers,
     select_couriers,
 )
-from dispatcher.market.shared.client_limits import find_yielding_jobs
+from dispatcher.market.shared.client_limits import find_deprioritised_jobs
 from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.drafts import Drafts
@@ -49,10 +49,10 @@ from matching.problem import MISSING, Problem, Solver
 from matching.solve.assignment import Assignment
 from matching.solve.matchers import MatchingProblem, to_assignment
 
-# The weight of an unbacked job (see ``find_unbacked_jobs``). Even a full bundle of them weighs less than one other job.
-UNBACKED_SHARE = 0.2
-# Unbacked jobs age this many times more slowly, so that they never catch up.
-UNBACKED_SLOWDOWN = 100
+# The weight of an untrusted job (see ``find_untrusted_jobs``). Even a full bundle weighs less than one other job.
+UNTRUSTED_SHARE = 0.2
+# Untrusted jobs age this many times more slowly, so that they never catch up.
+UNTRUSTED_SLOWDOWN = 100
 
 
 def open_round(
@@ -80,7 +80,7 @@ def open_round(
         return None
 
     positions = positions.without(quarantined.absent)
-    queue = _prioritise_backed_jobs(state, waiting_jobs, now_us)
+    queue = _deprioritise_untrusted_jobs(state, waiting_jobs, now_us)
     bookings = booked = None
     if booked_jobs:
         queue = {job_id: row for job_id, row in queue.items() if job_id not in booked_jobs}
@@ -121,26 +121,26 @@ def _find_expiring_jobs(state: MarketState, queue: dict[str, QueuedJob], now_us:
     return np.flatnonzero([job_id in job_ids for job_id in queue])
 
 
-def _prioritise_backed_jobs(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> dict[str, QueuedJob]:
-    """Return the rows of a round, in which unbacked jobs are younger than all others if several clients compete.
+def _deprioritise_untrusted_jobs(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> dict[str, QueuedJob]:
+    """Return the rows of a round, in which untrusted jobs are younger than all others if several clients compete.
 
-    Their age becomes so negative that leaving one unmatched has only UNBACKED_SHARE of the usual cost. They keep their
+    Their age becomes so negative that leaving one unmatched has only UNTRUSTED_SHARE of the usual cost. They keep their
     order, and still get the couriers whom no other job needs.
     """
-    unbacked_ids = find_yielding_jobs(state, queue, now_us)
-    if not unbacked_ids:
+    untrusted_ids = find_deprioritised_jobs(state, queue, now_us)
+    if not untrusted_ids:
         return queue
 
     weights = state.policy.matching.weights
     ahead_s = inf
     if weights.job_age:
-        ahead_s = (1 - UNBACKED_SHARE) * weights.unmatched / weights.job_age
+        ahead_s = (1 - UNTRUSTED_SHARE) * weights.unmatched / weights.job_age
     since_us = now_us + round(min(ahead_s * SECOND, DAY_US))
 
     rows = dict(queue)
-    for job_id in unbacked_ids:
+    for job_id in untrusted_ids:
         age_us = now_us - queue[job_id].waiting_since_us
-        rows[job_id] = queue[job_id]._replace(waiting_since_us=since_us - age_us // UNBACKED_SLOWDOWN)
+        rows[job_id] = queue[job_id]._replace(waiting_since_us=since_us - age_us // UNTRUSTED_SLOWDOWN)
     return rows
 
 

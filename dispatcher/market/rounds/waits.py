@@ -20,7 +20,7 @@ from dispatcher.market.rounds.problem import (
     delay_overdue_couriers,
     select_couriers,
 )
-from dispatcher.market.shared.client_limits import find_yielding_jobs
+from dispatcher.market.shared.client_limits import find_deprioritised_jobs
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import QuarantinedItems
@@ -34,7 +34,7 @@ from matching.solve.candidates import find_eligible_pairs
 
 # --- Why a job waits
 
-YIELDS = N_(
+DEPRIORITISED = N_(
     "Jobs of other clients come first, because this client has many waiting or cancelled jobs and few completed ones. "
     "An operator can raise the client's limit trusted_jobs."
 )
@@ -96,8 +96,8 @@ def explain_wait(
             sentence = language.gettext(PROPOSED) + " " + sentence
         else:
             sentence = language.gettext(PLANNED)
-    if job_id in find_yielding_jobs(state, state.queue, now_us):
-        sentence += " " + language.gettext(YIELDS)
+    if job_id in find_deprioritised_jobs(state, state.queue, now_us):
+        sentence += " " + language.gettext(DEPRIORITISED)
 
     return transparency_pb.ExplainWaitResponse(
         time=timestamp(now_us),

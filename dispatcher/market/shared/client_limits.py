@@ -105,8 +105,8 @@ def limit_free_cancellations(state: MarketState, job: job_pb.Job, finding: Findi
 FORGIVEN_CANCELLATIONS = 2
 
 
-def find_unbacked_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) -> set[str]:
-    """Return the unbacked jobs: active jobs beyond their client's allowance that can still be cancelled for free.
+def find_untrusted_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) -> set[str]:
+    """Return the untrusted jobs: active jobs beyond their client's allowance that can still be cancelled for free.
 
     The allowance starts at ``trusted_jobs``, and covers the oldest jobs first. It grows by one for each job that the
     client has completed lately or can no longer cancel for free. It shrinks by one for each recent cancellation after
@@ -124,7 +124,7 @@ def find_unbacked_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) ->
     active = groups[Group.ACTIVE]
     client_ids = state.client_jobs.busy_client_ids | (active.keys() & (in_grace.keys() | other_cancelled.keys()))
 
-    unbacked_ids = set[str]()
+    untrusted_ids = set[str]()
     for client_id in client_ids:
         active_ids = active[client_id]
         cancellations = len(in_grace.get(client_id, ())) + len(other_cancelled.get(client_id, ()))
@@ -137,20 +137,20 @@ def find_unbacked_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) ->
         cancellable_jobs = [job for job in active_jobs if not _is_binding(state, job, now_us)]
         cancellable_jobs.sort(key=lambda job: (timestamp_us(job.place_time), job.job_id))
         allowance += len(active_jobs) - len(cancellable_jobs)
-        unbacked_ids.update(job.job_id for job in cancellable_jobs[max(allowance, 0) :])
+        untrusted_ids.update(job.job_id for job in cancellable_jobs[max(allowance, 0) :])
 
-    return unbacked_ids
+    return untrusted_ids
 
 
-def find_yielding_jobs(state: MarketState, queue: Collection[str], now_us: int) -> set[str]:
+def find_deprioritised_jobs(state: MarketState, queue: Collection[str], now_us: int) -> set[str]:
     """Return the jobs of a queue that come after all others; none if all jobs belong to one client."""
     if len(queue) <= 1:
         return set()
 
-    unbacked_ids = find_unbacked_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS)
-    if not unbacked_ids or len({state.jobs[job_id].client_id for job_id in queue}) < 2:
+    untrusted_ids = find_untrusted_jobs(state, now_us, forgiven=FORGIVEN_CANCELLATIONS)
+    if not untrusted_ids or len({state.jobs[job_id].client_id for job_id in queue}) < 2:
         return set()
-    return unbacked_ids.intersection(queue)
+    return untrusted_ids.intersection(queue)
 
 
 def _is_binding(state: MarketState, job: job_pb.Job, now_us: int) -> bool:

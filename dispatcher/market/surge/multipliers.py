@@ -15,7 +15,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import to_amounts
 from dispatcher.market.job_model.orders import ONE_PARCEL, ONE_PERSON
 from dispatcher.market.job_model.stops import FIRST
-from dispatcher.market.shared.client_limits import find_unbacked_jobs
+from dispatcher.market.shared.client_limits import find_untrusted_jobs
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
@@ -40,7 +40,7 @@ from matching.loads import Amounts, can_carry
 _TAKEN = {*lifecycle.HELD, lifecycle.COMPLETED}
 
 
-def find_demand(state: MarketState, unbacked_ids: Collection[str], now_us: int) -> list[job_pb.Job]:
+def find_demand(state: MarketState, untrusted_ids: Collection[str], now_us: int) -> list[job_pb.Job]:
     """Return the jobs that count as demand, without duplicates and in no particular order.
 
     A job counts while it is waiting. Once accepted, it still counts if it was queued within the policy's demand
@@ -48,7 +48,7 @@ def find_demand(state: MarketState, unbacked_ids: Collection[str], now_us: int) 
 
     Args:
         state: The result of ``without_offers``.
-        unbacked_ids: The jobs to ignore, as returned by ``find_unbacked_jobs``.
+        untrusted_ids: The jobs to ignore, as returned by ``find_untrusted_jobs``.
         now_us: The market time, in microseconds.
     """
     waiting_by_needs: dict[_Needs, list[str]] = {}
@@ -70,7 +70,7 @@ def find_demand(state: MarketState, unbacked_ids: Collection[str], now_us: int) 
         if job.state in _TAKEN and job.HasField("queue_time"):
             job_ids.add(job_id)
 
-    return [state.jobs[job_id] for job_id in job_ids.difference(unbacked_ids)]
+    return [state.jobs[job_id] for job_id in job_ids.difference(untrusted_ids)]
 
 
 class _Needs(NamedTuple):
@@ -140,9 +140,9 @@ def update_surge(
     """Draft this tick's multipliers, ignoring absent couriers. Do nothing if there is no demand, supply or surge."""
     state = without_offers(state)
     policy = state.policy.surge
-    unbacked_ids = find_unbacked_jobs(state, now_us)
-    jobs = find_demand(state, unbacked_ids, now_us)
-    numbers, cells = _find_supply(state, unbacked_ids, positions, now_us, quarantined)
+    untrusted_ids = find_untrusted_jobs(state, now_us)
+    jobs = find_demand(state, untrusted_ids, now_us)
+    numbers, cells = _find_supply(state, untrusted_ids, positions, now_us, quarantined)
 
     if jobs or numbers.size or state.surge.grid.cells.size or state.surge.departed:
         demand = [np.array([_pickup_cell(job, policy) for job in jobs if job.kind == kind], np.int64) for kind in KINDS]
@@ -165,19 +165,19 @@ def find_job_kinds(state: MarketState, courier_id: str) -> tuple[Kind, ...]:
 
 
 def _find_supply(
-    state: MarketState, unbacked_ids: set[str], positions: PositionDelta, now_us: int, quarantined: QuarantinedItems
+    state: MarketState, untrusted_ids: set[str], positions: PositionDelta, now_us: int, quarantined: QuarantinedItems
 ) -> tuple[Ints, Ints]:
     """Return the courier number and cell for each free courier.
 
     Couriers who will soon be free are counted at their last planned stop. Positions are coarsened because the counts
     are shown with prices. To stop anyone from inflating surge at no cost, couriers still count as free if they have
-    only unbacked jobs or have gone offline since the last tick.
+    only untrusted jobs or have gone offline since the last tick.
     """
     columns = state.columns
     policy = state.policy.surge
     latitude, longitude = scatter_e7(np.arange(columns.available.size), *columns.positions_with(positions))
     is_free = columns.available > 0
-    is_free[_find_occupied_couriers(state, unbacked_ids)] = True
+    is_free[_find_occupied_couriers(state, untrusted_ids)] = True
 
     horizon_us = now_us + duration_us(policy.supply_horizon)
     is_free_soon = find_ending_by(state, horizon_us, now_us) & ~is_free
