@@ -8,14 +8,13 @@ from functools import partial
 import numpy as np
 
 from dispatcher.market.job_model.stops import PARCEL, get_open_stop_keys, get_stop, to_stop_key
-from dispatcher.market.rounds.plan_checks import Plan, PlanProblem, PlanViolation, max_urgent_jobs
+from dispatcher.market.rounds.plan_checks import Plan, PlanProblem, PlanViolation
+from dispatcher.market.shared.job_limit import has_next_ride
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.market.travel.plans import count_urgent_jobs
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import types_pb2 as types_pb
 from matching.problem import Insertion
 from matching.schedule import enumerate_orders
 
@@ -73,8 +72,7 @@ def find_changed_plan(
         order = np.r_[next_index, default_order[default_order != next_index]]
         return problem.find_best_plan(all_orders[all_orders[:, 0] == next_index], judge, order, job.job_id)
 
-    is_over_limit = count_urgent_jobs(state, courier.job_ids) > max_urgent_jobs(state, len(courier.job_ids))
-    if is_over_limit and any(state.jobs[job_id].kind == types_pb.JOB_KIND_RIDE for job_id in courier.job_ids):
+    if has_next_ride(state, courier):
         return problem.plan(default_order, judge)  # another order could pool the driver's next ride
 
     if reorder and other_stops:

@@ -206,6 +206,11 @@ def has_goods_aboard(job: job_pb.Job) -> bool:
     return job.state == PICKED_UP and job.kind == types_pb.JOB_KIND_DELIVERY
 
 
+def is_completed_by_courier(job: job_pb.Job) -> bool:
+    """Return whether the courier completed a job themselves, rather than an operator on their behalf."""
+    return job.state == COMPLETED and job.ended_by == COURIER
+
+
 def is_lost(job: job_pb.Job) -> bool:
     """Return whether the market has ended a job because its courier's phone was silent."""
     return job.state == FAILED and job.ended_by == RULE

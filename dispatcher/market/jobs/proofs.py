@@ -48,7 +48,7 @@ def add_proof(state: MarketState, request: commands.AddProof, context: Context) 
     job = get_job_or_past(state, request.job_id, context.past)
     proof = copy_message(request.proof)
     is_own = job.courier_id == request.courier_id
-    has_finished = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+    has_finished = lifecycle.is_completed_by_courier(job)
     is_regular = is_own and (job.state in lifecycle.HELD or has_finished)
     if is_regular or not find_courier_part(state, job, request.courier_id):
         get_picked_up_job(state, job.job_id, request.courier_id, "a proof")  # raises unless the job is aboard

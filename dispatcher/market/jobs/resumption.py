@@ -17,7 +17,8 @@ from dispatcher.market.job_model.stops import FIRST, PICKUP_ID, to_point, to_sto
 from dispatcher.market.jobs.progress import compute_occurrence, read_report
 from dispatcher.market.jobs.reports import GIVING_UP
 from dispatcher.market.rounds.offers import accept, build_withdrawal, fill_jobs_and_pay, get_open_offers
-from dispatcher.market.rounds.plan_checks import max_urgent_jobs, plan_with_job
+from dispatcher.market.rounds.plan_checks import plan_with_job
+from dispatcher.market.shared.job_limit import max_urgent_jobs
 from dispatcher.market.state.couriers import iter_admission_problems
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState

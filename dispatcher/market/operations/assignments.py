@@ -35,8 +35,6 @@ from dispatcher.market.rounds.plan_checks import (
     CAPACITY,
     Plan,
     PlanProblem,
-    is_next_ride,
-    max_urgent_jobs,
     plan_with_job,
 )
 from dispatcher.market.series.decide import get_active_series
@@ -49,11 +47,12 @@ from dispatcher.market.shared.interventions import (
     require_details,
 )
 from dispatcher.market.shared.job_checks import get_job_or_past
+from dispatcher.market.shared.job_limit import exceeds_job_limit, is_next_ride, max_urgent_jobs
 from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
-from dispatcher.market.travel.plans import count_urgent_jobs, left_us, route_metres
+from dispatcher.market.travel.plans import left_us, route_metres
 from dispatcher.pricing.prices import remove_detour
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -377,9 +376,8 @@ def _check_free(
 ) -> None:
     """Raise WrongState if the courier can take no more jobs, is blocked, or considers another offer."""
     courier_id = courier.courier_id
-    job_limit = max_urgent_jobs(state, len(jobs))
-    job_ids = [job.job_id for job in jobs]
-    if count_urgent_jobs(state, [*courier.job_ids, *job_ids]) > job_limit and not is_next_ride(state, courier, job_ids):
+    if exceeds_job_limit(state, courier, [job.job_id for job in jobs], by_operator=True):
+        job_limit = max_urgent_jobs(state, len(jobs))
         text = f"the courier has {pluralise(len(courier.job_ids), 'job')}, and the policy allows {job_limit}"
         raise WrongState("TOO_MANY_JOBS", text, courier_id=courier_id)
 

@@ -194,7 +194,7 @@ def _update_prices(
     It needs none if an operator has corrected its fare, or if the courier has completed it at this fare in time.
     """
     meter = find_meter(late_work)
-    is_own_end = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+    is_own_end = lifecycle.is_completed_by_courier(job)
     last_id = new_job.stops[LAST].stop_id
     ends = [report for report in late_work.waiting if (report.stop, report.step) == (last_id, COMPLETED)]
     if ends and not is_own_end:

@@ -196,7 +196,7 @@ def _add_late_step(
 
 def _check_not_reported(job: job_pb.Job, work: InterruptedJob, stop_id: int) -> None:
     """Raise WrongState if the courier's own report has completed a stop of an ended job."""
-    is_own_end = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+    is_own_end = lifecycle.is_completed_by_courier(job)
     # Only late reports name their courier here. The others are derived from the job's stops.
     late_steps = [(report.stop, report.step) for report in (*work.recorded, *work.waiting) if report.courier_id]
     is_reported = (is_own_end and job.courier_id == work.courier_id) or (stop_id, COMPLETED) in late_steps

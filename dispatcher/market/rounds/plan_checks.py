@@ -6,7 +6,7 @@ courier deviates from the plan. The check made during the round remains valid as
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from copy import copy
 from dataclasses import dataclass, replace
 from itertools import chain
@@ -19,9 +19,9 @@ from dispatcher.core.reasons import Value, build_reason, nest_reason
 from dispatcher.core.times import SECOND, round_us, timestamp_us
 from dispatcher.market.job_model.stops import NEVER, StopKey, get_open_stop_keys, to_plan_stop, to_stop_key
 from dispatcher.market.rounds.problem import build_problem
+from dispatcher.market.shared.job_limit import exceeds_job_limit, is_next_ride
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
-from dispatcher.market.travel.plans import count_urgent_jobs
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
@@ -215,27 +215,7 @@ def state_with_plan(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey
     return view
 
 
-def max_urgent_jobs(state: MarketState, offered: int = 1) -> int:
-    """Return how many jobs other than parcels a courier may hold after accepting an offer of this many."""
-    sharing = state.policy.matching.sharing
-    if sharing.under_way:
-        return max(sharing.jobs_per_courier, 1)
-    return max(min(offered, sharing.jobs_per_offer), 1)
-
-
 # --- Plans with more jobs
-
-
-def is_next_ride(state: MarketState, courier: courier_pb.Courier, job_ids: Sequence[str]) -> bool:
-    """Return whether new jobs are a single ride that follows a busy driver's plan, because the policy cannot pool it.
-
-    An operator may assign one such ride beyond the policy's job limit.
-    """
-    if state.policy.matching.sharing.under_way or len(job_ids) != 1:
-        return False
-
-    held = count_urgent_jobs(state, courier.job_ids)
-    return state.jobs[job_ids[0]].kind == types_pb.JOB_KIND_RIDE and 0 < held <= max_urgent_jobs(state, held)
 
 
 def plan_with_job(
@@ -248,7 +228,7 @@ def plan_with_job(
 
 def _list_orders(state: MarketState, courier: courier_pb.Courier, problem: PlanProblem) -> Ints:
     """Return the orders to try. New stops come between accepted ones if the policy or the courier allows it."""
-    if is_next_ride(state, courier, list({stop.job_id for stop in problem.stops[problem.accepted_count :]})):
+    if is_next_ride(state, courier, {stop.job_id for stop in problem.stops[problem.accepted_count :]}):
         return np.arange(len(problem.stops))[None, :]
 
     appends = problem.problem.sharing.insertion is Insertion.APPEND and not courier.may_reorder
@@ -309,9 +289,9 @@ def replan_offer(state: MarketState, offer: offer_pb.Offer, positions: PositionD
 def find_withdrawal_reason(state: MarketState, offer: offer_pb.Offer, plan: Plan) -> str:
     """Return why a courier can no longer accept an offer whose plan would be ``plan``, or an empty text."""
     job_ids = [job.job_id for job in offer.jobs]
-    is_exempt = offer.intervention_decision_id and is_next_ride(state, state.couriers[offer.courier_id], job_ids)
-    job_count = count_urgent_jobs(state, {stop.job_id for stop in plan.stops})
-    if job_count > max_urgent_jobs(state, len(job_ids)) and not is_exempt:
+    if exceeds_job_limit(
+        state, state.couriers[offer.courier_id], job_ids, by_operator=bool(offer.intervention_decision_id)
+    ):
         return "the policy no longer allows so many jobs at once"
     if plan.overload:
         return "your vehicle no longer has room for it"

@@ -16,6 +16,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.parameters import Plausibility
 from dispatcher.market.job_model.schedule import Visit
 from dispatcher.market.job_model.stops import FIRST, LAST, SAME_PLACE_M, to_point
+from dispatcher.market.shared.job_limit import would_pool_next_ride
 from dispatcher.market.shared.review_procedure import find_parties, fits_statement, holds_money, open_review
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
@@ -33,6 +34,7 @@ NO_SHOW = courier_pb.PROGRESS_STEP_NO_SHOW
 FAILED = courier_pb.PROGRESS_STEP_FAILED
 STOP_DISTANCE = transparency_pb.PLAUSIBILITY_CHECK_STOP_DISTANCE
 SPEED = transparency_pb.PLAUSIBILITY_CHECK_SPEED
+RIDER_ON_BOARD = transparency_pb.PLAUSIBILITY_CHECK_RIDER_ON_BOARD
 INTERRUPTED_JOB = transparency_pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB
 
 _STEP_TEXTS = require_exhaustive(
@@ -89,6 +91,7 @@ _FACT_TEXTS = require_exhaustive(
         ),
         transparency_pb.PLAUSIBILITY_CHECK_METER: N_("the taximeter's amount is more than a fifth above the estimate"),
         transparency_pb.PLAUSIBILITY_CHECK_RETURN_PLACE: N_("the chosen address is {far} from the pickup"),
+        RIDER_ON_BOARD: N_("the previous rider was still on board"),
         transparency_pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
             "{elapsed} of the shift passed outside the service area, without capacity for a job, or without contact"
         ),
@@ -119,9 +122,13 @@ def find_implausible_facts(
         update: The courier's newest position, which may be later than the step.
         at_us: The market time at which the step happened.
     """
+    violations = []
+    if step == PICKED_UP and would_pool_next_ride(state, job):
+        violations.append(transparency_pb.ImplausibleFact(check=RIDER_ON_BOARD))
+
     bounds = state.job_rules.plausibility
     if bounds is None or step not in lifecycle.PROGRESS_STEPS:
-        return []
+        return violations
 
     number = state.courier_index[job.courier_id]
     stop = visit.point
@@ -129,7 +136,6 @@ def find_implausible_facts(
     if logged_us and (update is None or logged_us > update.time_us):
         update = commands.PositionUpdate(*state.columns.last_point(number), logged_us)
 
-    violations = []
     if update is not None:
         elapsed_us = abs(at_us - update.time_us)
         violations += _check_reach(STOP_DISTANCE, bounds, (update.latitude, update.longitude), stop, elapsed_us)

@@ -148,7 +148,7 @@ def learn_arrival(state: MarketState, job: job_pb.Job) -> None:
         return
 
     arrived_us = None
-    is_delivered = job.state == lifecycle.COMPLETED and job.ended_by == lifecycle.COURIER
+    is_delivered = lifecycle.is_completed_by_courier(job)
     # If the medians differ, the job has changed since it was queued, so its arrival does not test that estimate.
     if is_delivered and tracked_job.median_us == _unshifted_median_us(state, job):
         arrived_us = timestamp_us(job.end_time)

@@ -1,17 +1,11 @@
-"""The interface that RPC handlers use to submit commands, read durable market state and query the projections.
-
-It also limits how many incorrect codes a courier can enter for a job, to prevent brute-force guessing.
-"""
+"""The interface that RPC handlers use to submit commands, read durable market state and query the projections."""
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from functools import partial
-from time import monotonic
 from typing import NamedTuple, TypeVar
 
 import asyncpg
@@ -20,23 +14,19 @@ from google.protobuf.duration_pb2 import Duration
 from dispatcher.core.commands import Command, Kind, PastJob
 from dispatcher.core.errors import (
     DispatchError,
-    Exhausted,
     MarketUnavailable,
     NotApplied,
     NotFound,
     NotInMemory,
-    WrongState,
 )
 from dispatcher.core.messages import copy_message
 from dispatcher.log import lookups
 from dispatcher.log.sql import query
 from dispatcher.log.store import FROM_THE_END
 from dispatcher.market import Market, queries
-from dispatcher.market.jobs.proofs import WRONG_CODE
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
-from gig.v1.courier_service_pb2 import ReportProgressRequest
 from services.ingest.backpressure import choose_reconnect_window, choose_upload_interval
 from services.ingest.positions import Positions
 from services.runtime.clock import MarketClock
@@ -50,59 +40,9 @@ from services.worker.host.readiness import Readiness
 from services.worker.host.routes import Routes
 from services.worker.host.sign_outs import SignOuts
 from services.worker.host.tasks import Activity
+from services.worker.host.wrong_codes import WrongCodes
 
 T = TypeVar("T")
-
-# --- Wrong codes
-
-MAX_WRONG_CODES_PER_MINUTE = 5
-MINUTE_S = 60.0
-
-
-class WrongCodes:
-    """Counts wrong codes by courier and job, so that no courier can block another one.
-
-    The counts restart at 0 when another process takes over. ``clock``: monotonic seconds.
-    """
-
-    def __init__(self, clock: Callable[[], float] = monotonic) -> None:
-        self._clock = clock
-        # Time, courier and job of each attempt of the last minute that is in progress or was wrong, the oldest first.
-        self._attempts: deque[tuple[float, str, str]] = deque()
-
-    @contextmanager
-    def attempt(self, courier_id: str, job_id: str) -> Iterator[None]:
-        """Check a code during the block, which raises WrongState for a wrong one.
-
-        Raises Exhausted after too many wrong codes. Attempts in progress count as wrong, so that concurrent attempts
-        cannot exceed the limit.
-        """
-        now_s = self._clock()
-        while self._attempts and self._attempts[0][0] <= now_s - MINUTE_S:
-            self._attempts.popleft()
-
-        earlier_s = [tried_s for tried_s, *other in self._attempts if other == [courier_id, job_id]]
-        if len(earlier_s) >= MAX_WRONG_CODES_PER_MINUTE:
-            text = (
-                f"{MAX_WRONG_CODES_PER_MINUTE} wrong codes within a minute: "
-                f"ask for the code again, and wait before you send it"
-            )
-            raise Exhausted("TOO_MANY_CODES", text, earlier_s[0] + MINUTE_S - now_s)
-
-        attempt = now_s, courier_id, job_id
-        self._attempts.append(attempt)
-        was_wrong = False
-        try:
-            yield
-        except WrongState as error:
-            was_wrong = error.reason == WRONG_CODE
-            raise
-        finally:
-            if not was_wrong and attempt in self._attempts:
-                self._attempts.remove(attempt)
-
-
-# --- The market
 
 
 class _Pause(NamedTuple):
@@ -149,7 +89,7 @@ class MarketRuntime:
         self._activity = activity
         self._loop = loop
 
-        self._wrong_codes = WrongCodes()
+        self.wrong_codes = WrongCodes()
         self._past_job_lock = asyncio.Lock()
         self.sign_outs = SignOuts(self._readable_market)
         # The commands that recently could not be applied, by person and kind of command.
@@ -211,12 +151,7 @@ class MarketRuntime:
         Raises:
             DispatchError: The market refuses the command.
             MarketUnavailable: The market accepts no commands now, or cannot write its log.
-            Exhausted: The courier has sent too many wrong codes for the job.
         """
-        request = command.request
-        if isinstance(request, ReportProgressRequest) and request.progress.code:
-            with self._wrong_codes.attempt(request.courier_id, request.progress.job_id):
-                return await self._submit(view, command)
         return await self.with_past_job(partial(self._submit, view), command)
 
     async def with_past_job(self, act: Callable[[Command], Awaitable[T]], command: Command) -> T:

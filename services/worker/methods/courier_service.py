@@ -34,7 +34,7 @@ from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.web_push import VAPID, derive_public_key
 from services.worker.methods.language import load_language
-from services.worker.methods.writes import build_command
+from services.worker.methods.writes import build_command, write
 from services.worker.privacy.media_types import detect_media_type
 from services.worker.streams.offer_stream import Connect, stream_offers
 
@@ -92,7 +92,14 @@ class CourierService:
                 job=_find_own_job(market, job_id, call.request.courier_id), waits_for_desk=True
             )
 
-        return await self._runtime.submit(command, view)
+        with self._runtime.wrong_codes.attempt(call.request.courier_id, call.request.progress):
+            return await self._runtime.submit(command, view)
+
+    async def reprice_ride(self, call: Call[courier_pb.RepriceRideRequest]) -> courier_pb.RepriceRideResponse:
+        request = call.request
+        response = await write(courier_pb.RepriceRideResponse, self._runtime, call)
+        response.waits_for_desk = queries.has_late_report(self._runtime.market, request.job_id, request.courier_id)
+        return response
 
     async def request_advice(self, call: Call[courier_pb.RequestAdviceRequest]) -> courier_pb.RequestAdviceResponse:
         runtime = self._runtime

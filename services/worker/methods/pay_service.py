@@ -29,12 +29,18 @@ from services.worker.methods.statements import (
     parse_period,
     to_statement_line,
 )
-from services.worker.methods.writes import build_command
+from services.worker.methods.writes import build_command, write
 
 
 class PayService:
     def __init__(self, runtime: MarketRuntime) -> None:
         self._runtime = runtime
+
+    async def add_expense(self, call: Call[pay_pb.AddExpenseRequest]) -> pay_pb.AddExpenseResponse:
+        request = call.request
+        response = await write(pay_pb.AddExpenseResponse, self._runtime, call)
+        response.waits_for_desk = queries.has_late_report(self._runtime.market, request.job_id, request.courier_id)
+        return response
 
     async def get_statement(self, call: Call[pay_pb.GetStatementRequest]) -> pay_pb.GetStatementResponse:
         # Use a thread, because the first call lists the time zones of the machine.

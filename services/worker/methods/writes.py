@@ -1,7 +1,7 @@
 """The generic handler for write RPCs: submit the request as a command and build the response from market state.
 
 An RPC needs a custom handler only if its command requires data from the SQL projections, or if its response contains
-anything other than IDs, ``waits_for_desk`` and the message types in LOOKUPS.
+anything other than IDs and the message types in LOOKUPS.
 """
 
 from __future__ import annotations
@@ -62,8 +62,6 @@ LOOKUPS: Mapping[str, Lookup] = {
 }
 # The requests that need an id for the job or series that they create.
 _CREATING_REQUESTS = (PlaceJobRequest, QuoteJobRequest, CreateSeriesRequest)
-# The response field that tells a courier that their request about a job is kept as a late report.
-_WAITS_FOR_DESK = "waits_for_desk"
 
 
 def is_ordinary(method: MethodDescriptor) -> bool:
@@ -77,7 +75,7 @@ def _can_fill(field: FieldDescriptor) -> bool:
         return False
     if field.message_type:
         return field.message_type.name in LOOKUPS
-    return bool(field.name.endswith("_id") or field.name == _WAITS_FOR_DESK)
+    return bool(field.name.endswith("_id"))
 
 
 def random_id(market_id: str) -> str:
@@ -103,7 +101,7 @@ async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]
     """Submit the request of a call, and respond once its events are durable.
 
     Args:
-        response_class: The type of the response, whose fields are messages in LOOKUPS, ids, or ``waits_for_desk``.
+        response_class: The type of the response. Only its IDs and the messages in LOOKUPS are filled in.
         runtime: The market.
         call: The call, with its request and its caller.
 
@@ -118,9 +116,6 @@ async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]
         affected_id = market.find_subject(command.request_key) or ""
 
         for name, lookup in _list_response_fields(response.DESCRIPTOR):
-            if name == _WAITS_FOR_DESK:
-                setattr(response, name, queries.has_late_report(market, call.request.job_id, call.request.courier_id))
-                continue
             if lookup is None:  # the field is an id
                 setattr(response, name, affected_id)
                 continue
@@ -144,4 +139,5 @@ async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]
 @cache
 def _list_response_fields(response: Descriptor) -> list[tuple[str, Lookup | None]]:
     """Return the name and the lookup of each field of a response type. An id field has no lookup."""
-    return [(field.name, LOOKUPS[field.message_type.name] if field.message_type else None) for field in response.fields]
+    fields = filter(_can_fill, response.fields)
+    return [(field.name, LOOKUPS[field.message_type.name] if field.message_type else None) for field in fields]

@@ -183,7 +183,8 @@ class Connection:
         command = Command(request, request_key=request_key, live=self._runtime.positions)
 
         try:
-            await self._runtime.submit(command, lambda _market: None)
+            with self._runtime.wrong_codes.attempt(self._courier_id, message.progress):
+                await self._runtime.submit(command, lambda _market: None)
         except MarketUnavailable as error:
             # If the courier's own command is the cause, the app must not repeat it on one stream after another.
             if not self._runtime.pause_left_s(command):

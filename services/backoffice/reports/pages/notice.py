@@ -95,6 +95,7 @@ _HOLDS = require_exhaustive(
         transparency_pb.PLAUSIBILITY_CHECK_SPEED,
         transparency_pb.PLAUSIBILITY_CHECK_INTERRUPTED_JOB,
         transparency_pb.PLAUSIBILITY_CHECK_RETURN_PLACE,
+        transparency_pb.PLAUSIBILITY_CHECK_RIDER_ON_BOARD,
         transparency_pb.PLAUSIBILITY_CHECK_TRIP_LENGTH,
         transparency_pb.PLAUSIBILITY_CHECK_ORDERED_TIME,
         transparency_pb.PLAUSIBILITY_CHECK_LATE_REPORT,

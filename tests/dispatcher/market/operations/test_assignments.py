@@ -122,6 +122,26 @@ def test_a_busy_driver_gets_one_next_ride_that_is_never_pooled(mode) -> None:
     assert violations(harness.log) == []
 
 
+@pytest.mark.parametrize("is_on_board", [True, False])
+def test_the_pickup_of_a_next_ride_is_flagged_if_the_previous_rider_is_on_board(is_on_board) -> None:
+    harness = MarketHarness(policy.load("rides"))
+    harness.online()
+    for job_id in ("job", "next"):
+        harness.place(job_id, job_id, dropoff=north(200))
+        assign(harness, job_id, mode=AGREED)
+    harness.progress("PICKED_UP")
+    harness.wait(120)
+    if not is_on_board:
+        harness.progress("COMPLETED")
+
+    events = harness.progress("PICKED_UP", "next")
+    assert harness.state("next") == "PICKED_UP"
+    statements = [event.review_opened.review.statement for event in events if event.HasField("review_opened")]
+    expected = "Job next was reported as picked up, but the previous rider was still on board."
+    assert statements == [expected] * is_on_board
+    assert violations(harness.log) == []
+
+
 def test_a_rider_whose_car_comes_after_the_promised_arrival_cancels_without_fault() -> None:
     harness = MarketHarness(policy.load("rides"))
     harness.online()

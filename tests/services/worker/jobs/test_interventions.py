@@ -165,7 +165,7 @@ async def test_a_refund_returns_a_job_that_has_left_the_memory_and_a_refusal_nam
         assert (result.error_field, result.HasField("job")) == ("refund_minor_units", False)
 
 
-async def test_commands_say_when_a_job_expires_or_begins(served) -> None:
+async def test_an_expired_job_is_queued_again_or_scheduled_after_a_delay(served) -> None:
     async with served as market:
 
         async def gig(*arguments: str) -> str:
@@ -178,7 +178,8 @@ async def test_commands_say_when_a_job_expires_or_begins(served) -> None:
         far = (HERE[0] + 1, HERE[1])
         first, second = [(await market.jobs.PlaceJob(place_request(name, far))).job.job_id for name in ("cy", "di")]
         await market.pass_(1500)
-        retry = ("job", "retry", "--reason", "asked for")
-        assert "queued again, and waits for a courier until at least 20" in await gig(*retry, first)
-        assert "placed again, and scheduled for 20" in await gig(*retry, second, "--delay", "180")
+        queued = await intervene(market.operations, "RETRY_MATCHING", first)
+        assert queued.job.state == job_pb.JOB_STATE_QUEUED
+        delayed = await intervene(market.operations, "RETRY_MATCHING", second, delay=timedelta(hours=3))
+        assert delayed.job.state == job_pb.JOB_STATE_SCHEDULED
         assert "scheduled for 20" in await gig("job", "list")
