@@ -36,7 +36,7 @@ test-critical: setup
 SLOW := tests/system/cluster/test_ray.py tests/system/research/test_calibrated_city.py \
 	tests/system/examples/test_route_baselines.py
 # Cluster load tests run on their own, because a worker process starved of CPU by other tests would be treated as dead.
-ALONE := tests/system/cluster/test_under_load.py tests/system/cluster/test_demonstration.py
+ALONE := tests/system/cluster/test_under_load.py
 
 # Run the tests that start servers and browsers. Tests are skipped if they need a missing Chromium, Prometheus,
 # PgBouncer or nginx installation. EXCEPT lists directories to leave out.

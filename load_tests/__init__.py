@@ -7,7 +7,6 @@ COMMAND_HELP = {
     "behaviour": "Show the courier and client behaviour models. *",
     "bench": "Run benchmarks on this machine. *",
     "calibrate": "Fit tariffs and the fleet to a trace and report the error. *",
-    "cluster": "Inspect a cluster, move markets or run a failover demo.",
     "counterfactual": "Reprice or replay an event log under a modified policy. *",
     "demo": "Run a simulated city that you can watch in a browser.",
     "load": "Load-test a server with a recorded day. *",

@@ -46,34 +46,12 @@ Token = Annotated[
 OPTIONS_BY_FIELD = {
     "reason": "--reason",
     "reference": "--reference",
-    "delay": "--delay",
-    "refund_minor_units": "--amount",
-    "adjustment.minor_units": "--amount",
-    "adjustment.corrected_decision_id": "--corrects",
-    "adjustment.job_id": "--job",
-    "assignment.accepted_violations": "--accept",
-    "assignment.courier_id": "--courier",
-    "assignment.evidence": "--agreed",
-    "moved_stop.stop_id": "--number",
-    "moved_stop.place": "--pickup, --stop or --dropoff",
-    "moved_stop.place.label": "--label",
-    "completion.nobody_there": "--nobody-there",
-    "completion.occurred_time": "--at",
-    "completion.place": "--place",
-    "completion.place.label": "--label",
-    "completion.step": "--step",
-    "completion.stop": "--stop",
     "documents": "--document",
     "effective_time": "--notice",
     "filter.client_id": "--client",
     "filter.courier_id": "--courier",
     "filter.zone": "--zone",
-    "handover_place": "--place",
-    "handover_place.label": "--label",
-    "notice": "--text",
     "operator_id": "--operator",
-    "ready_time": "--at",
-    "reporter_id": "--operator",
     "selection.courier_id": "--of-courier",
     "selection.text": "--text",
     "selection.zone": "--zone",
@@ -81,7 +59,7 @@ OPTIONS_BY_FIELD = {
 
 
 def to_command_terms(error: str) -> str:
-    """Reword a server's error for the command line: name options instead of request fields, and omit minor units."""
+    """Reword a server's error for the command line, replacing request fields with the options that set them."""
 
     def to_option(match: re.Match[str]) -> str:
         field = match[0]
@@ -92,9 +70,7 @@ def to_command_terms(error: str) -> str:
 
     # A field path stands before a colon, at the start of the message or of a clause.
     error = re.sub(r"(?:^|(?<=[:;] ))[a-z][\w.\[\]]*(?=: )", to_option, error)
-    error = re.sub(r"(--amount: must be at most) \d+ \((.+?)\)", r"\1 \2", error)
-    error = re.sub(r"^gig-market: (.*) in the metadata", r"--market: \1", error)
-    return error.replace("Set a delay", "Set a --delay")
+    return re.sub(r"^gig-market: (.*) in the metadata", r"--market: \1", error)
 
 
 @dataclass(frozen=True, slots=True)

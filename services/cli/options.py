@@ -36,6 +36,8 @@ TlsCa = Annotated[
     ),
 ]
 Json = Annotated[bool, typer.Option("--json", help="Print only a single JSON object to standard output.")]
+Reason = Annotated[str, typer.Option(help="Reason for the change, visible to the people affected.")]
+Preview = Annotated[bool, typer.Option("--preview", help="Show what would happen without changing anything.")]
 # Settings of a connection to NATS.
 NATS = ("nats", "nats_credentials", "nats_ca", "nats_certificate", "nats_key")
 # Settings that say where the other processes of a cluster find this one.

@@ -1,4 +1,4 @@
-"""`gig courier`: find couriers and manage their shifts, pay and admission on a running server."""
+"""`gig courier`: find and admit couriers on a running server."""
 
 from __future__ import annotations
 
@@ -16,19 +16,15 @@ from dispatcher.core.times import SECOND, duration_us, set_time, timestamp_us
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
-from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
-from gig.v1.people_service_pb2 import SetProfileRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
 from services.cli.operate import finding
 from services.cli.operate.finding import describe_reservation_and_change
-from services.cli.operate.interventions import Batch, Reason, for_couriers, parse_minor_units
-from services.cli.operate.jobs import Accept, Courier, Evidence, Label, Meeting, build_handover_fields
 from services.cli.output import print_table
 
-courier_app = typer.Typer(help="Find, admit, pay and notify couriers, and end shifts.", no_args_is_help=True)
+courier_app = typer.Typer(help="Find and admit couriers.", no_args_is_help=True)
 
 # --- Finding
 
@@ -121,15 +117,8 @@ def show_courier(
         finding.print_history(history, limit, time_zone)
 
 
-# --- Interventions
+# --- Admission
 
-
-Notice = Annotated[str, typer.Option(help="Message to show the courier.")]
-Amount = Annotated[
-    str, typer.Option(help="Amount in the market's currency, such as 12.50. Negative amounts require --corrects.")
-]
-Job = Annotated[str, typer.Option(help="The job that the amount is for.", show_default=False)]
-Corrects = Annotated[str, typer.Option(help="Decision ID of the earlier adjustment to correct.", show_default=False)]
 Documents = Annotated[
     list[str] | None,
     typer.Option(
@@ -138,65 +127,9 @@ Documents = Annotated[
 ]
 
 
-@courier_app.command("hand-over")
-@for_couriers
-def hand_over(
-    batch: Batch, to: Courier, agreed: Evidence, place: Meeting = "", label: Label = "", accept: Accept = None
-) -> None:
-    """Hand a courier's entire route and any goods on board to another courier, then end the shift."""
-    batch.intervene(
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE, **build_handover_fields(to, agreed, place, label, accept)
-    )
-
-
-@courier_app.command("end-shift")
-@for_couriers
-def end_shift(batch: Batch) -> None:
-    """End couriers' shifts and requeue jobs that have not been picked up.
-
-    Couriers keep any goods on board and finish a ride in progress first.
-    """
-    batch.intervene(transparency_pb.INTERVENTION_KIND_END_SHIFT)
-
-
-@courier_app.command()
-@for_couriers
-def notice(batch: Batch, text: Notice) -> None:
-    """Send a notice to couriers. It is delivered the next time their app connects."""
-    batch.intervene(transparency_pb.INTERVENTION_KIND_SEND_NOTICE, notice=text)
-
-
-@courier_app.command("adjust-pay")
-@for_couriers
-def adjust_pay(batch: Batch, amount: Amount, job: Job = "", corrects: Corrects = "") -> None:
-    """Pay couriers an additional amount, or reverse an earlier adjustment."""
-    adjustment = operations_pb.PayAdjustment(
-        minor_units=batch.parse_amount(amount), job_id=job, corrected_decision_id=corrects
-    )
-    batch.intervene(transparency_pb.INTERVENTION_KIND_ADJUST_PAY, adjustment=adjustment)
-
-
-@courier_app.command("set-wage")
-@with_server
-def set_wage(
-    server: RunningServer,
-    courier: CourierId,
-    wage: Annotated[str, typer.Argument(help="Gross hourly wage (such as 14.50), by-job or by-policy.")],
-) -> None:
-    """Set how a courier is paid from their next shift onwards: hourly, per job or according to the policy."""
-    request = SetProfileRequest(person_id=courier, clear_hourly_wage=True)
-    with server.client(changes=True) as client:
-        if wage != "by-policy":
-            currency = client.policy().policy.currency_code
-            request.hourly_wage = 0 if wage == "by-job" else parse_minor_units("WAGE", wage, currency)
-        client.call(request)
-
-    typer.echo(f"{courier}: applies from the next shift on")
-
-
 @courier_app.command()
 @with_server
-def admit(server: RunningServer, courier: CourierId, reason: Reason, document: Documents = None) -> None:
+def admit(server: RunningServer, courier: CourierId, reason: options.Reason, document: Documents = None) -> None:
     """Approve a courier for work. The documents you specify replace those on record."""
     documents = [_parse_document(text) for text in document or ()]
     with server.client(changes=True) as client:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping
-from datetime import datetime, tzinfo
+from datetime import tzinfo
 from itertools import islice
 from typing import Annotated, Any
 
@@ -16,16 +16,13 @@ from google.protobuf.message import Message
 from dispatcher.core import money
 from dispatcher.core.formatting import format_moment
 from dispatcher.core.messages import value_names
-from dispatcher.core.times import SECOND, timestamp_us
+from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model.stops import due_pickup_us
 from gig.client import OperatorClient
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import types_pb2 as types_pb
 from services.cli.failures import FAILED, USAGE, fail
-
-TIME_FORMATS = ["%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S", "%Y-%m-%d", "%Y-%m-%dT%H:%M%z", "%Y-%m-%dT%H:%M:%S%z"]
-LOCAL_TIME_HELP = "Times without an offset use the market's time zone."
 
 Text = Annotated[
     str,
@@ -43,16 +40,16 @@ def parse_enum_option(enum: Any, option: str, name: str) -> Any:
     return values.get(name, 0)
 
 
-def parse_place(text: str, option: str, label: str = "") -> types_pb.Place:
+def parse_place(text: str, option: str) -> types_pb.Place:
     """Return the place that an option names: an address if it has a letter, and otherwise a position."""
     if any(character.isalpha() for character in text):
-        return types_pb.Place(address=text, label=label)
+        return types_pb.Place(address=text)
 
     try:
         latitude, longitude = map(float, text.split(","))
     except ValueError:
         fail(f"{option}: {text!r} is no position: write latitude and longitude in degrees, such as 40.75,-73.98", USAGE)
-    return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude), label=label)
+    return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
 
 
 def resolve_job_id(client: OperatorClient, name: str) -> str:
@@ -64,14 +61,6 @@ def resolve_job_id(client: OperatorClient, name: str) -> str:
     if not jobs:
         fail(f"there is no job with the number {name}: see `gig job list`", FAILED)
     return jobs[0].job_id
-
-
-def to_timestamp_us(time: datetime, time_zone: tzinfo) -> int:
-    """Convert the time of an option to Unix microseconds.
-
-    A time without an offset is in ``time_zone``. If it occurs twice because the clocks go back, the earlier one counts.
-    """
-    return int(time.replace(tzinfo=time.tzinfo or time_zone).timestamp()) * SECOND
 
 
 def format_price(amount: types_pb.Money) -> str:

@@ -6,7 +6,9 @@ import json
 import re
 import sys
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import tzinfo
+from decimal import Decimal
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -24,16 +26,33 @@ from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
 from services.cli.operate import finding
-from services.cli.operate.interventions import MAX_IDS, Reason, parse_minor_units
 from services.cli.output import print_table
 
 month_app = typer.Typer(help="Show, export or settle monthly balances.", no_args_is_help=True)
+
+# The API's limits on an amount, in minor units, and on the periods that one request settles.
+MAX_AMOUNT = 1_000_000_000
+MAX_PERIODS = 500
 
 
 def _validate_month(month: str) -> str:
     if not re.fullmatch(r"(2\d{3}-(0[1-9]|1[0-2]))?", month, re.ASCII):
         fail(f"MONTH: {month!r} is not a month: write it as 2027-01", USAGE)
     return month
+
+
+def _parse_amount(amount: str, currency: str) -> int:
+    """Convert an amount such as "12.50" to minor units. Exit with a usage error if it is invalid, 0 or too large."""
+    with suppress(ArithmeticError):
+        units = Decimal(amount) * money.get_minor_units_per_unit(currency)
+        if abs(units) > MAX_AMOUNT:
+            fail(f"--amount: must be at most {money.format_money(MAX_AMOUNT, currency)}", USAGE)
+        if not units:  # the API would treat 0 as the full amount
+            fail("--amount: must not be 0", USAGE)
+        if units == int(units):
+            return int(units)
+
+    fail(f"--amount: {amount!r} is not an amount in {currency}", USAGE)
 
 
 Month = Annotated[
@@ -128,7 +147,7 @@ def settle(
     ] = "",
     write_off: Annotated[bool, typer.Option("--write-off", help="Write off the amounts as unpaid.")] = False,
     net: Annotated[bool, typer.Option("--net", help="Only offset cash against pay or fares.")] = False,
-    reason: Reason = "End of the month",
+    reason: options.Reason = "End of the month",
     yes: Annotated[bool, typer.Option("--yes", help="Skip the confirmation prompt.")] = False,
 ) -> None:
     """Show a month's outstanding balances and mark them as settled once you confirm.
@@ -148,7 +167,7 @@ def settle(
         typer.echo(f"Nothing {'can be netted' if net else 'is open'} in {response.month}.")
         return
 
-    partial_amount = 0 if amount is None else parse_minor_units("--amount", amount, response.currency_code)
+    partial_amount = 0 if amount is None else _parse_amount(amount, response.currency_code)
     is_valid_amount = person and len(periods) == 1 and 0 < partial_amount <= abs(periods[0].amounts.open)
     if partial_amount and not is_valid_amount:
         fail("--amount: needs --person, and --account if several are open. It is at most what is open", USAGE)
@@ -171,8 +190,8 @@ def settle(
         typer.confirm(f"Mark {description} as {outcome}?", abort=True)
 
     with server.client() as client:
-        for start in range(0, len(periods), MAX_IDS):
-            batch = periods[start : start + MAX_IDS]
+        for start in range(0, len(periods), MAX_PERIODS):
+            batch = periods[start : start + MAX_PERIODS]
             client.settle_month(response.month, batch, reason, reference, partial_amount, release=write_off, net=net)
     typer.echo(f"Marked {description} of {response.month} as {outcome}.")
 
@@ -209,7 +228,7 @@ def reverse(
         int,
         typer.Argument(metavar="ENTRY", min=1, max=2**63 - 1, help="Entry, as listed by `gig month export --by-job`."),
     ],
-    reason: Reason,
+    reason: options.Reason,
 ) -> None:
     """Reverse an incorrect payment, write-off or netting entry. The amount becomes outstanding again."""
     with server.client() as client:

@@ -30,7 +30,6 @@ from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, USAGE, fail
 from services.cli.operate import finding
 from services.cli.operate.finding import format_price, parse_place
-from services.cli.operate.interventions import Preview
 from services.cli.output import print_table, show_progress
 
 Client = Annotated[str, typer.Option(help="ID of the paying client.", show_default=False)]
@@ -137,7 +136,7 @@ def import_jobs(
     client: Client,
     kind: Kind = "",
     column: Annotated[list[str] | None, _option("Column mapping, such as Due=cash. Repeatable.", "NAME=KIND")] = None,
-    preview: Preview = False,
+    preview: options.Preview = False,
     apply_changes: Annotated[
         bool, typer.Option("--apply-changes", help="Update jobs whose rows have changed.")
     ] = False,

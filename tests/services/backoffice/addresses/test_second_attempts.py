@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 
@@ -92,11 +93,14 @@ async def test_the_stream_refuses_an_address_and_names_the_call_that_finds_it(co
 
 async def test_commands_record_a_second_attempt_at_an_address_and_list_the_stops(market, courier, job) -> None:
     server = "--target", f"127.0.0.1:{market.port}", "--token", WALLET.token("operator", "olu")
-    for command in (
-        ("complete", "--step", "try_again", "--place", ADDRESS, "--reason", "the recipient has called"),
-        ("show",),
-    ):
-        result = await asyncio.to_thread(CliRunner().invoke, app(), ("job", *command, job.job_id, *server))
+    request = {
+        "kind": "INTERVENTION_KIND_COMPLETE_JOB",
+        "job_ids": [job.job_id],
+        "reason": "the recipient has called",
+        "completion": {"step": "PROGRESS_STEP_TRY_AGAIN", "place": {"address": ADDRESS}},
+    }
+    for command in (("call", "OperationsService/Intervene", json.dumps(request)), ("job", "show", job.job_id)):
+        result = await asyncio.to_thread(CliRunner().invoke, app(), (*command, *server))
         assert result.exit_code == 0, result.output
     shown = " ".join(result.output.split())
     for row in ("200 dropoff failed Eva Wrong door", "1 return removed", f"2 second attempt open Eva {FOUND.label}"):

@@ -12,6 +12,7 @@ import grpc
 import pytest
 from typer.testing import CliRunner, Result
 
+from dispatcher.market.job_model.stops import PICKUP_ID
 from load_tests.load_generator.processes.server import ServerProcess
 from services.cli.main import app
 from tests.support.steps import serve
@@ -29,6 +30,15 @@ async def call(server: ServerProcess, method: str, *options: str, **fields: obje
     if outcome.exit_code:
         raise RuntimeError(outcome.stderr)
     return json.loads(outcome.stdout)
+
+
+async def intervene(server: ServerProcess, kind: str, **fields: object) -> Any:
+    """Intervene in one job or courier with `gig call`, and return the result. ``kind``: such as REFUND."""
+    response = await call(
+        server, "OperationsService/Intervene", kind=f"INTERVENTION_KIND_{kind}", reason="asked for", **fields
+    )
+    (result,) = response["results"]
+    return result
 
 
 async def gig(server: ServerProcess, *arguments: str) -> Result:
@@ -50,61 +60,32 @@ async def test_a_job_goes_to_a_courier_who_agreed_and_back_to_the_queue(server, 
     bo = connect(f"{name}-bo")
     await bo.online(island)
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
-    given = await run(server, "job", "assign", job_id, "--courier", bo.courier_id, "--agreed", "on the phone")
-    assert given.exit_code == 0, given.stderr
+    agreed = {"courier_id": bo.courier_id, "mode": "ASSIGNMENT_MODE_AGREED", "evidence": "on the phone"}
+    assert "error" not in await intervene(server, "ASSIGN_JOB", job_ids=[job_id], assignment=agreed)
     await bo.job("ASSIGNED")
-    moved = await run(server, "job", "change-stop", job_id, "--pickup", "{},{}".format(*island), "--label", "door 2")
-    assert moved.exit_code == 0, moved.stderr
-    notice = await run(server, "courier", "notice", bo.courier_id, "--text", "Use door 2.")
-    assert notice.exit_code == 0, notice.stderr
-    assert (await run(server, "job", "unassign", job_id)).exit_code == 0
-    ended = await run(server, "courier", "end-shift", bo.courier_id, "--json")
-    assert json.loads(ended.stdout)["results"][0]["id"] == bo.courier_id
-
-
-async def test_a_job_is_picked_up_handed_over_and_completed_by_command(server, jobs, connect, name, island) -> None:
-    bo = connect(f"{name}-bo")
-    cy = connect(f"{name}-cy")
-    await bo.online(island)
-    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
-    await bo.accept((await bo.offer()).offer_id)
-    await cy.online(island)
-    place = "{},{}".format(*island)
-    for command, *more in (
-        ("complete", "--step", "picked_up"),
-        ("hand-over", "--courier", cy.courier_id, "--agreed", "on the phone", "--place", place, "--label", "garage"),
-        ("complete", "--stop", "1"),
-    ):
-        outcome = await run(server, "job", command, job_id, *more)
-        assert outcome.exit_code == 0, outcome.stderr
-    assert (await cy.job("PICKED_UP")).stops[1].place.label == "garage"
-    assert "previous step" in (await run(server, "job", "complete", job_id, "--at", "2001-01-05T18:00")).stderr
-    assert (await run(server, "job", "complete", job_id)).exit_code == 0
-    assert (await cy.job("COMPLETED")).job_id == job_id
-
-
-async def test_a_route_is_handed_over_by_command(server, jobs, connect, name, island) -> None:
-    bo = connect(f"{name}-bo")
-    cy = connect(f"{name}-cy")
-    await bo.online(island)
-    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
-    await bo.accept((await bo.offer()).offer_id)
-    await cy.online(island)
-    outcome = await run(server, "courier", "hand-over", bo.courier_id, "--to", cy.courier_id, "--agreed", "by phone")
-    assert outcome.exit_code == 0, outcome.stderr
-    assert (await cy.job("ASSIGNED")).job_id == job_id
+    about = partial(call, server, client_id=name, job_id=job_id)
+    door = {"position": {"latitude": island[0], "longitude": island[1]}, "label": "door 2"}
+    quoted = await about("JobService/QuoteChange", moved_stop={"stop_id": PICKUP_ID, "place": door})
+    moved = await about("JobService/ChangeJob", change_id=quoted["change"]["change_id"], reason="asked for")
+    assert moved["job"]["stops"][0]["place"]["label"] == "door 2"
+    assert "error" not in await intervene(server, "SEND_NOTICE", courier_ids=[bo.courier_id], notice="Use door 2.")
+    assert "error" not in await intervene(server, "UNASSIGN_JOB", job_ids=[job_id])
+    assert "error" not in await intervene(server, "END_SHIFT", courier_ids=[bo.courier_id])
 
 
 async def test_a_refused_item_does_not_stop_the_others(server, jobs, name, island) -> None:
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
-    outcome = await run(server, "job", "retry", "unknown", job_id)
-    assert (outcome.exit_code, outcome.stdout) == (
-        1,
-        f"{job_id}: still waits, and matching considers all couriers again\n",
-    )
+    outcome = await run(server, "job", "cancel", "unknown", job_id)
+    assert (outcome.exit_code, outcome.stdout) == (1, f"{job_id}: done\n")
     assert "there is no job 'unknown'" in outcome.stderr
     assert "1 of 2 items refused" in outcome.stderr
-    assert f"{job_id}: --delay: is only for" in (await run(server, "job", "retry", job_id, "--delay", "5")).stderr
+
+
+async def test_a_waiting_job_is_retried_but_cannot_be_delayed(server, jobs, name, island) -> None:
+    job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
+    retry = partial(intervene, server, "RETRY_MATCHING", job_ids=[job_id])
+    assert (await retry())["job"]["state"] == "JOB_STATE_QUEUED"
+    assert "delay: is only for" in (await retry(delay="300s"))["error"]
 
 
 async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, island) -> None:
@@ -130,25 +111,25 @@ async def test_an_ended_job_is_corrected_by_commands(server, jobs, connect, name
     await bo.report(job.job_id, "PICKED_UP")
     await bo.report(job.job_id, "COMPLETED")
 
-    cash = await run(server, "job", "correct-cash", job.job_id, "--cash", "0", "--preview")
-    assert "the cash is $0.00" in cash.stdout, cash.stderr
-    charge = await run(server, "job", "charge", job.job_id, "--amount", "8", "--pay", "5", "--preview")
-    assert all(part in charge.stdout for part in ("pays $8.00", "gets $5.00")), charge.stderr
-    taken_back = await run(server, "job", "take-back", job.job_id, "--place", f"{island[0]},{island[1]}")
-    assert "taken back, and placed again as #" in taken_back.stdout, taken_back.stderr
+    correct = partial(intervene, server, job_ids=[job.job_id])
+    cash = await correct("CORRECT_CASH", correction={"cash_minor_units": 0}, preview=True)
+    assert "the cash is $0.00" in " ".join(cash["effects"])
+    charge = await correct("ADD_CHARGE", correction={"charge_minor_units": 800, "pay_minor_units": 500}, preview=True)
+    assert all(part in " ".join(charge["effects"]) for part in ("pays $8.00", "gets $5.00"))
+    taken_back = await correct("TAKE_BACK_DELIVERY")
+    assert int(taken_back["job"]["replaced_by"]["number"]) > job.number
 
 
-async def test_money_and_admissions_have_commands(server, jobs, connect, name, island) -> None:
+async def test_a_refund_a_pay_adjustment_and_an_admission_work_by_command(server, jobs, connect, name, island) -> None:
     bo = connect(f"{name}-bo")
     await bo.online(island)
     job_id = (await serve(jobs, bo, name, island)).job_id
-    refunded = await run(server, "job", "refund", job_id, "--amount", "1.50")
-    assert refunded.stdout == f"{job_id}: done\n", refunded.stderr
-    adjusted = await run(server, "courier", "adjust-pay", bo.courier_id, "--amount", "5", "--job", job_id)
-    decision_id = adjusted.stdout.removeprefix(f"{bo.courier_id}: done, decision ").strip()
-    taken_back = ("--amount", "-5", "--corrects", decision_id)
-    preview = await run(server, "courier", "adjust-pay", bo.courier_id, *taken_back, "--preview")
-    assert preview.stdout == f"{bo.courier_id}: {bo.courier_id} pays $5.00.\n", preview.stderr
+    refunded = await intervene(server, "REFUND", job_ids=[job_id], refund_minor_units=150)
+    assert refunded["job"]["money"]["refunded_minor_units"] == "150"
+    adjust = partial(intervene, server, "ADJUST_PAY", courier_ids=[bo.courier_id])
+    adjusted = await adjust(adjustment={"minor_units": 500, "job_id": job_id})
+    reversal = {"minor_units": -500, "corrected_decision_id": adjusted["decision_id"]}
+    assert (await adjust(adjustment=reversal, preview=True))["effects"] == [f"{bo.courier_id} pays $5.00."]
     admitted = await run(server, "courier", "admit", bo.courier_id, "--document", "driving_licence:D-1:2099-12-31")
     assert admitted.exit_code == 0, admitted.stderr
 
@@ -202,6 +183,15 @@ async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jo
     assert "A-17" in (await gig(server, "month", "export", *own, "--by-job")).stdout
     assert "$4.50" in (await gig(server, "month", "show", *own)).stdout, "the fare was paid at once"
     assert ";USD;4,50;" in (await gig(server, "month", "export", *own, "--by-job", "--decimal-comma")).stdout
+    for amount, fault in (
+        ("0", "--amount: must not be 0"),
+        ("", "is not an amount in USD"),
+        ("nan", "is not an amount in USD"),
+        ("1e30", "--amount: must be at most $10,000,000.00"),
+    ):
+        refused = await run(server, "month", "settle", *own, "--amount", amount)
+        assert refused.exit_code == 2
+        assert fault in refused.stderr
     assert "Marked $40.00" in (await run(server, "month", "settle", *own, "--amount", "40", "--yes")).stdout
     assert "Marked 1 period" in (await run(server, "month", "settle", *own, "--yes")).stdout
     assert "Nothing is open" in (await run(server, "month", "settle", *own)).stdout
@@ -232,9 +222,9 @@ async def test_couriers_are_selected_by_their_state(server, connect, name, islan
     cy = connect(f"{name}-cy")
     await bo.online(island)
     await cy.online(island)
-    await run(server, "courier", "end-shift", cy.courier_id)
-    preview = await run(server, "courier", "notice", "--state", "free", "--text", "Hello.", "--preview", "--json")
-    selected = {result["id"] for result in json.loads(preview.stdout)["results"]}
+    await intervene(server, "END_SHIFT", courier_ids=[cy.courier_id])
+    listed = await gig(server, "courier", "list", name, "--state", "free", "--json")
+    selected = {row["courier"]["courier_id"] for row in json.loads(listed.stdout)["couriers"]}
     assert selected & {bo.courier_id, cy.courier_id} == {bo.courier_id}
 
 
@@ -249,19 +239,12 @@ async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, n
     ("arguments", "fault"),
     [
         (["job", "cancel"], "name jobs by id, or select them"),
-        (["courier", "end-shift"], "name couriers by id, or select them"),
         (["job", "cancel", "x", "--fault", "rain"], "known values: nobody, client, courier, platform"),
-        (["job", "retry", "--state", "lost"], "unknown value 'lost'"),
+        (["job", "cancel", "--state", "lost"], "unknown value 'lost'"),
         (["courier", "admit", "x", "--document", "licence:1:soon"], "write it as 2027-03-31"),
-        (["job", "refund", "x", "--amount", "0"], "--amount: must not be 0"),
-        (["job", "refund", "x", "--amount", ""], "is not an amount in USD"),
-        (["job", "refund", "x", "--amount", "nan"], "is not an amount in USD"),
-        (["job", "refund", "x", "--amount", "1e30"], "--amount: must be at most $10,000,000.00"),
-        (["courier", "notice", "x", "--text", "\udcff"], "is not valid UTF-8"),
-        (["job", "hand-over", "x", "--courier", "bo", "--agreed", "yes", "--place", "99,0"], ": --place: must"),
-        (["job", "assign", "x", "--courier", "b o", "--accept", "A"], "; --accept: must"),
-        (["job", "change-stop", "x"], "one of --pickup, --stop and --dropoff"),
-        (["job", "change-stop", "x", "--pickup", "40.75"], "such as 40.75,-73.98"),
+        (["job", "cancel", "--text", "\udcff"], "is not valid UTF-8"),
+        (["job", "cancel", "--of-courier", "b o", "--zone", "z" * 101], "--of-courier: must"),
+        (["job", "cancel", "--of-courier", "b o", "--zone", "z" * 101], "; --zone: must"),
     ],
 )
 async def test_wrong_options_are_explained(server, arguments, fault) -> None:
@@ -270,11 +253,19 @@ async def test_wrong_options_are_explained(server, arguments, fault) -> None:
     assert fault in outcome.stderr
 
 
+async def test_a_malformed_position_is_explained(server, name) -> None:
+    order = ("job", "place", "40.76,-73.98", "--pickup", "40.75,-73.98", "--client", name, "--operator", "olu")
+    outcome = await gig(server, *order, "--stop", "40.75")
+    assert outcome.exit_code == 2
+    assert "such as 40.75,-73.98" in outcome.stderr
+
+
 async def test_an_operator_reports_goods_as_ready(server, jobs, name, island) -> None:
     job_id = (await jobs.PlaceJob(place_request(name, island, kind="JOB_KIND_DELIVERY"))).job.job_id
-    late = await gig(server, "job", "ready", job_id, "--at", "2100-01-01T12:00")
-    assert "--at: must not be after" in late.stderr
-    assert (await gig(server, "job", "ready", job_id)).stdout.startswith(f"{job_id}: ready at ")
+    report_ready = partial(call, server, "JobService/ReportReady", job_id=job_id)
+    with pytest.raises(RuntimeError, match="ready_time: must not be after"):
+        await report_ready(ready_time="2100-01-01T12:00:00Z")
+    assert "ready_time" in (await report_ready())["job"]
     shown = (await gig(server, "job", "show", job_id)).stdout
     assert "(reported)" in shown
     assert "An operator reported that the goods are ready." in " ".join(shown.split())

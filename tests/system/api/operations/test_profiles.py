@@ -154,13 +154,6 @@ async def test_an_invitation_and_a_command_set_a_profile(server, name) -> None:
     assert profile["employment_status"] == "EMPLOYMENT_STATUS_SELF_EMPLOYED"
 
 
-async def test_a_command_sets_how_a_courier_is_paid(server, name) -> None:
-    for wage, stored in (("14.50", "1450"), ("by-job", "0"), ("by-policy", None)):
-        await run_gig("courier", "set-wage", name, wage, "--operator", "olu", *at(server))
-        shown = await run_gig("call", "PeopleService/GetProfile", json.dumps({"person_id": name}), *at(server))
-        assert json.loads(shown.stdout)["profile"].get("hourly_wage") == stored
-
-
 async def test_a_profile_is_exported_and_an_erasure_removes_it_and_the_name_on_entered_jobs(
     server, people, jobs, transparency, name, island, tmp_path
 ) -> None:
