@@ -23,9 +23,9 @@ from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.window import Window
 from gig.v1 import events_pb2 as events_pb
 
-# Increase this version when records or accumulators count differently with the same fields.
+# Bump this when the counting logic of a record or accumulator changes but its fields do not.
 VERSION = 8
-# A log can hold NaN and infinite values.
+# The log can contain NaN and infinite values.
 CONFIG = ConfigDict(ser_json_inf_nan="constants")
 
 Accumulator = TypeVar("Accumulator")
@@ -36,9 +36,9 @@ Accumulator = TypeVar("Accumulator")
 
 @cache
 def _build_schema(version: int) -> tuple[str, type[BaseModel]]:
-    """Return the snapshot's schema id and its model.
+    """Return the snapshot's schema ID and pydantic model.
 
-    The id changes with the version, and with the name, type or order of any accumulator or field.
+    The ID changes whenever the version does, or the name, type or order of any accumulator or field.
     """
     parts: dict[str, type[Any]] = {"records": Records, **ACCUMULATORS}
     shapes = [(name, _describe_type(part)) for name, part in parts.items()]
@@ -50,30 +50,30 @@ def _build_schema(version: int) -> tuple[str, type[BaseModel]]:
 
 
 def _describe_type(annotation: Any) -> Any:
-    """Return the names and types of a dataclass's fields, with those of the dataclasses inside."""
+    """Describe a type by its field names and types, recursing into nested dataclasses."""
     if is_dataclass(annotation):
         types = get_type_hints(annotation)
         return [(field.name, _describe_type(types[field.name])) for field in fields(annotation)]
     return str(annotation), [_describe_type(inner) for inner in get_args(annotation)]
 
 
-# --- The measures of a market
+# --- Market measures
 
 
 class Measures:
-    """The records and accumulators of a market. ``measures[Nudges]`` is the state of an accumulator.
+    """A market's records and accumulators. Index by class to get an accumulator's state, as in ``measures[Nudges]``.
 
-    Each event takes constant time. Memory grows with live jobs and with the couriers of the last five weeks, and
-    by one number for each entry of ``Records.milestones``.
+    Each event is applied in constant time. Memory use grows with the number of live jobs and of couriers active in the
+    last five weeks, plus one integer per entry in ``Records.milestones``.
     """
 
     def __init__(self, parts: dict[str, Any] | None = None, *, window: Window | None = None) -> None:
-        """Begin to measure.
+        """Create empty measures, or resume from existing state.
 
         Args:
-            parts: The records and accumulators to continue from, by name. By default, start from nothing.
-            window: What all measures cover. Memory then also grows with all couriers, and with the jobs outside it.
-                By default, each measure covers its own period, as on a server.
+            parts: The records and accumulators to resume from, by name.
+            window: A fixed period for all measures to cover. Memory use then also grows with every courier, and with
+                jobs outside the window. By default, each measure covers its own period, as on a live server.
         """
         if not parts:
             parts = {"records": Records()} | {name: accumulator() for name, accumulator in ACCUMULATORS.items()}
@@ -83,7 +83,7 @@ class Measures:
             self.records.window = window
             self.records.is_weekly = False
 
-        # Not in snapshots, because it depends on when the measures are read.
+        # Excluded from snapshots, because it depends on when the measures are read.
         self.paced_time = PacedTime()
         self._parts = parts
         self._accumulators = {accumulator: parts[name] for name, accumulator in ACCUMULATORS.items() if name in parts}
@@ -99,11 +99,11 @@ class Measures:
 
     @property
     def sequence(self) -> int:
-        """The sequence of the last event."""
+        """The sequence number of the last event applied."""
         return self.records.sequence
 
     def apply(self, event: events_pb.Event) -> None:
-        """Apply the next event of the log.
+        """Apply the next event from the log.
 
         Raises:
             ValueError: The event's time is out of range.
@@ -120,7 +120,7 @@ class Measures:
             records.is_in_window = calendar.assign_to_window(event, kind, records)
             records.events_outside += not records.is_in_window
 
-        # The records are updated before the accumulators that read them.
+        # Update the records first, because the accumulators read them.
         if kind in legs.LEG_END_EVENTS or event.HasField("driven"):
             legs.count_leg(event, kind, records)
         body = getattr(event, kind, None)
@@ -135,7 +135,7 @@ class Measures:
             records.jobs.pop(records.ended.pop(), None)
 
     def advance_to(self, now_us: int, courier_ids: Iterable[str] | None = None) -> None:
-        """Count the running time of some or all couriers up to ``now_us``, between the last event and the next one."""
+        """Accrue time up to ``now_us`` for the given couriers (default: all). Call this only between events."""
         if now_us >= self.records.next_due_us:
             self._catch_up(now_us)
 
@@ -145,7 +145,7 @@ class Measures:
         self.records.now_us = now_us
 
     def _catch_up(self, now_us: int) -> None:
-        """Handle everything that was due before now: reminders, and the end of the week."""
+        """Process the reminders and week rollovers that have fallen due by ``now_us``."""
         records = self.records
         records.opened_us = records.opened_us or now_us
         for kind, reminder in records.pop_due_reminders(now_us):
@@ -156,7 +156,7 @@ class Measures:
                 self._handle(WEEK_ENDED, calendar.end_week(records))
             if records.is_weekly:
                 calendar.forget_couriers(records)
-            # Without couriers, skip the weeks up to now.
+            # If there are no couriers, skip straight to the current week.
             from_us = records.week_end_us if records.couriers else now_us
             records.week_start_us, records.week_end_us = calendar.find_week(records, from_us)
 
@@ -167,23 +167,23 @@ class Measures:
             handle(body, self.records)
 
     def rename(self, person_id: str, pseudonym: str) -> None:
-        """Replace the id of an erased person."""
+        """Replace an erased person's ID with their pseudonym."""
         for part in self._parts.values():
             if isinstance(part, StoresPeople):
                 part.rename(person_id, pseudonym)
 
     def to_json(self) -> str:
-        """Return a snapshot of the records and accumulators."""
-        self.records.distances.update()  # forgets the positions of couriers who have gone offline
+        """Serialise the records and accumulators to a JSON snapshot."""
+        self.records.distances.update()  # drops the positions of couriers who have gone offline
         schema_id, model = _build_schema(VERSION)
         return model.model_construct(form=schema_id, **self._parts).model_dump_json()
 
     @classmethod
     def from_json(cls, text: str) -> Measures:
-        """Restore a snapshot that ``to_json`` has written.
+        """Restore measures from a snapshot written by ``to_json``.
 
         Raises:
-            ValueError: Its records or accumulators have other fields or another version.
+            ValueError: The snapshot has a different schema or version.
         """
         schema_id, model = _build_schema(VERSION)
         if not text.startswith(f'{{"form":"{schema_id}",'):
@@ -198,7 +198,7 @@ class Measures:
 
     @classmethod
     def unpack(cls, packed: bytes | None) -> Measures | None:
-        """Restore a compressed snapshot. Return None if it is missing, damaged or of another version."""
+        """Restore a compressed snapshot, or return None if it is missing, corrupt or incompatible."""
         try:
             return cls.from_json(zlib.decompress(packed or b"").decode())
         except (zlib.error, ValueError):

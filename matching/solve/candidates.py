@@ -88,7 +88,7 @@ def _find_couriers_free_now(problem: Problem, nearest: NearestPairs) -> None:
 
 
 def _build_single_job_candidates(problem: Problem, nearest: NearestPairs) -> Candidates:
-    """Return the candidates of a round in which every courier serves at most one job."""
+    """Build the candidate graph for a round in which each courier serves at most one job."""
     if np.count_nonzero(problem.couriers.free_later):
         _find_couriers_free_now(problem, nearest)
 

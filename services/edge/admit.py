@@ -34,30 +34,30 @@ from services.edge.auth.tokens import Tokens
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
 M = TypeVar("M", bound=Message)
-# A function that decodes a request. Raises InvalidRequest.
+# Decodes a request body, or raises InvalidRequest.
 Reader = Callable[[type[Message], bytes], Message]
 
 SCHEME = "bearer "
 TOKEN_HINT = "send `authorization: Bearer <token>` (`gig token` creates one for development)"
-# The header or metadata that names the trace of a call.
+# The HTTP header or gRPC metadata key for the W3C trace context.
 TRACEPARENT = "traceparent"
-# The most characters in a traceparent. A longer value is ignored, because each call carries it through the cluster.
+# Longer values are ignored, because the traceparent is forwarded through the cluster with every request.
 MAX_TRACEPARENT_LENGTH = 55
-# The header or metadata that names the languages that the caller prefers.
+# The HTTP header or gRPC metadata key for the caller's preferred languages.
 ACCEPT_LANGUAGE = "accept-language"
 ORIGIN_KEYS = (MARKET, TRACEPARENT, ACCEPT_LANGUAGE, ROLE)
-# A page of a list costs one call, and one more for each full block of this many items.
+# For rate limiting, a page counts as one call, plus one more for every full block of this many items.
 ITEMS_PER_CALL = 100
 NOT_A_REQUEST = errors.invalid_argument([], "the request is not a message of this method's type")
 
 
 class InvalidRequest(errors.FailedCall):
-    """A request that breaks the rules of the contract. ``status`` names each field."""
+    """The request is malformed or fails schema validation. ``status`` lists the invalid fields."""
 
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """What the metadata of a call says: its market, its trace (W3C Trace Context), its language and its role."""
+    """The market, W3C trace context, language and role specified in a request's metadata."""
 
     market: str = ""
     traceparent: str = ""
@@ -87,7 +87,7 @@ NO_ORIGIN = Origin()
 
 
 class AdmissionControl:
-    """Decides which calls reach a worker."""
+    """Decides which requests are allowed through to a worker."""
 
     def __init__(self, tokens: Tokens, limits: Limits, devices: Devices | None = None) -> None:
         self.tokens = tokens
@@ -95,7 +95,7 @@ class AdmissionControl:
         self.devices = devices
 
     async def authenticate(self, metadata: Iterable[tuple[str, Any]] | None) -> Caller:
-        """Return the caller of a call with this metadata. Raises Unauthenticated."""
+        """Identify the caller from the bearer token in the request metadata, or raise Unauthenticated."""
         values = [value for key, value in metadata or () if key == AUTHORIZATION]
         if not values:
             raise Unauthenticated("NO_TOKEN", f"Missing token: {TOKEN_HINT}")
@@ -109,15 +109,15 @@ class AdmissionControl:
         return await self.verify_token(token)
 
     async def verify_token(self, token: str) -> Caller:
-        """Return a token's caller. Raises Unauthenticated, also for a tracker key, which works only at /osmand."""
+        """Return a token's caller, or raise Unauthenticated. Tracker keys are rejected: they only work at /osmand."""
         if self.devices is not None and token.startswith((*PREFIXES, CLIENT_KEY)):
             return await self.devices.verify_token(token)
         return await self.tokens.verify_token(token)
 
     def exceeds_capacity(self, method: Method, caller: Caller) -> bool:
-        """Charge a call to the capacity of the server; return whether the capacity is used up.
+        """Count a request against the server's capacity, and return whether the server is overloaded.
 
-        Visitors, and callers who exceed their own limit, do not use shared capacity.
+        Anonymous visitors and callers who are over their own rate limit do not consume shared capacity.
         """
         if not method.uses_capacity or caller.is_visitor:
             return False
@@ -128,27 +128,27 @@ class AdmissionControl:
     def admit(
         self, method: Method, caller: Caller, origin: Origin, data: bytes, seconds_left: float | None, read: Reader
     ) -> Call[Any]:
-        """Check and charge a request, and return the call for the worker.
+        """Authorise, rate-limit and validate a request, and return the ``Call`` to send to the worker.
 
         Args:
-            method: The method that is called.
+            method: The method being called.
             caller: The result of ``authenticate``.
-            origin: What the metadata of the call says.
-            data: The request as it arrived.
-            seconds_left: Wall seconds until the caller's deadline, or None if there is none.
-            read: Decodes ``data``.
+            origin: The parsed request metadata.
+            data: The raw request body.
+            seconds_left: Wall-clock seconds until the caller's deadline, or None if there is no deadline.
+            read: The function that decodes ``data``.
 
         Raises:
-            NotAllowed: None of the caller's roles may make this request.
+            NotAllowed: None of the caller's roles permits this request.
             Exhausted: The caller has exceeded a rate limit.
-            InvalidRequest: The request cannot be decoded, or breaks the rules of the contract.
+            InvalidRequest: The request cannot be decoded or fails schema validation.
         """
         limits = self.limits
         check_role(method, caller)
 
-        # Charge the call and its size separately, so that a call that is too large still counts.
+        # Charge for the request and its size separately, so that an oversized request still counts towards the limit.
         limits.charge_calls(caller)
-        # Charge the size before decoding, which takes time.
+        # Charge for the size before spending any time on decoding.
         limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
 
         request: Any = read(method.request_class, data)
@@ -156,7 +156,7 @@ class AdmissionControl:
         _check_valid(request)
         acting_caller = choose_role(method, caller, origin.role, request)
 
-        # Some requests cost more: expensive methods, long pages, and addresses to search.
+        # Expensive methods, large pages and addresses that need geocoding all cost extra.
         searches = _count_addresses(request)
         page_cost = getattr(request, "page_size", 0) // ITEMS_PER_CALL
         limits.charge_calls(caller, method.serving.extra_cost + page_cost + searches * SEARCH.extra_cost)
@@ -175,12 +175,12 @@ class AdmissionControl:
         )
 
     def admit_stream(self, method: Method, caller: Caller) -> None:
-        """Check the caller's role and charge one call when a courier's stream opens."""
+        """Authorise and rate-limit the opening of a courier's stream, which counts as one call."""
         check_role(method, caller)
         self.limits.charge_calls(caller)
 
     def admit_hello(self, method: Method, caller: Caller, origin: Origin, data: bytes) -> Call[courier_pb.Hello]:
-        """Admit the first message of a courier's stream. Raises InvalidField if it is not a hello."""
+        """Admit the first message on a courier's stream. Raise InvalidField if it is not a hello."""
         self.limits.charge_calls(caller, len(data) // BYTES_PER_CALL)
 
         message = decode(courier_pb.ConnectRequest, data)
@@ -193,13 +193,13 @@ class AdmissionControl:
         return Call(method.path, acting_caller, message.hello, market=origin.market, traceparent=origin.traceparent)
 
 
-# With a stolen key, a thief could create another key or a webhook, which would outlast the revocation. An export has
-# the data of all roles of the key's owner.
+# API keys cannot call these methods. Otherwise, a stolen key could create another key or a webhook that survives its
+# revocation, or export the owner's data across all of their roles.
 _NOT_WITH_KEY = ("AccessService/", "WebhookService/", "TransparencyService/ExportMyData")
 
 
 def check_role(method: Method, caller: Caller) -> None:
-    """Raise NotAllowed if none of the caller's roles may call the method, or if a key may not."""
+    """Raise NotAllowed if none of the caller's roles may call the method, or if it is off limits to their API key."""
     if caller.is_key and method.path.startswith(_NOT_WITH_KEY):
         raise NotAllowed("NOT_WITH_KEY", f"a key cannot call {method.path}: sign in", method=method.path)
 
@@ -208,16 +208,16 @@ def check_role(method: Method, caller: Caller) -> None:
 
 
 def choose_role(method: Method, caller: Caller, requested_role: str, request: Message) -> Caller:
-    """Return the caller in the first of their roles that may make this request.
+    """Return the caller, acting in the first of their roles that permits this request.
 
     Args:
-        method: The method that is called.
-        caller: The caller, with all their roles.
-        requested_role: The only role to consider, or empty for all.
-        request: The decoded request. Some roles may name only themselves in it.
+        method: The method being called.
+        caller: The caller, with all of their roles.
+        requested_role: The role to act in, or an empty string to try each role in turn.
+        request: The decoded request. Some roles may only make requests for the caller's own ID.
 
     Raises:
-        NotAllowed: No role may call the method, or the request names another person.
+        NotAllowed: None of the roles may call the method, or the request refers to someone else.
     """
     if requested_role:
         if requested_role not in caller.roles:
@@ -226,7 +226,7 @@ def choose_role(method: Method, caller: Caller, requested_role: str, request: Me
         caller = replace(caller, role=role, roles=(role,))
 
     rule = method.access
-    foreign_field = ""  # a field that names another person instead of the caller
+    foreign_field = ""  # a field that contains someone else's ID instead of the caller's
     for role in caller.roles:
         if role not in rule.roles:
             continue
@@ -247,9 +247,9 @@ def _not_your_role(method: Method) -> NotAllowed:
 
 
 def _fill_in_caller_id(method: Method, caller: Caller, requested_role: str, request: Any) -> None:
-    """Write the caller's id into id fields that hold ME, or the token's subject (sub) if that is not a valid id.
+    """Substitute the caller's ID in ID fields set to ``ME``, or to a token subject (sub) that is not itself a valid ID.
 
-    Clients and couriers may also omit their required id, unless they could be acting for someone else as an operator.
+    Clients and couriers may also omit their own ID, unless they could be acting for someone else as an operator.
     """
     for role, name in method.access.default_fields.items():
         if not getattr(request, name) and name in find_required_fields(request.DESCRIPTOR):
@@ -267,13 +267,13 @@ def _fill_in_caller_id(method: Method, caller: Caller, requested_role: str, requ
 
 @cache
 def _find_id_fields(descriptor: Any) -> tuple[str, ...]:
-    """Return the names of the fields of a type of request that may hold a person's id."""
+    """Return the names of a request type's fields that could contain a person's ID."""
     names = (field.name for field in descriptor.fields if field.type == field.TYPE_STRING)
     return tuple(name for name in names if name.endswith("_id") and name != "request_id")
 
 
 def _count_addresses(request: Message) -> int:
-    """Return the number of places with an address and no position. Raises InvalidRequest if a place has neither."""
+    """Count the places that need geocoding. Raise InvalidRequest if a place has neither a position nor an address."""
     places = [
         (path, place) for path, place in find_messages_with_paths(request, Place) if not place.HasField("position")
     ]
@@ -287,7 +287,7 @@ def _count_addresses(request: Message) -> int:
 
 
 def read_binary(message_class: type[M], data: bytes) -> M:
-    """Read a request in protobuf's binary format. Raises InvalidRequest."""
+    """Decode a request from the protobuf wire format, or raise InvalidRequest."""
     request = decode(message_class, data)
     if request is None:
         raise InvalidRequest(NOT_A_REQUEST)
@@ -295,30 +295,30 @@ def read_binary(message_class: type[M], data: bytes) -> M:
 
 
 def decode(message_class: type[M], data: bytes) -> M | None:
-    """Return the message, or None if the bytes are not a message of this class.
+    """Decode a protobuf message, or return None if the bytes are malformed.
 
-    Fields that the contract does not have are removed, because no rule limits them and the log must not store them.
+    Unknown fields are discarded, because they bypass validation and must not end up in the event log.
     """
     try:
         message: M = message_class.FromString(data)
     except DecodeError:
         return None
 
-    message.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
+    message.DiscardUnknownFields()  # type: ignore[attr-defined]  # missing from the type stubs
     return message
 
 
 def _check_valid(request: Message) -> None:
-    """Raise InvalidRequest if a request breaks the rules of the contract."""
+    """Raise InvalidRequest if the request fails schema validation."""
     status = validate_to_status(request)
     if status is not None:
         raise InvalidRequest(status)
 
 
 def validate_to_status(request: Message) -> status_pb2.Status | None:
-    """Return INVALID_ARGUMENT with every violation of a request, or None for a valid request.
+    """Return an INVALID_ARGUMENT status listing the request's violations, or None if it is valid.
 
-    It ignores violations in single positions, because the worker may accept the others.
+    Invalid positions within a location batch are ignored here, because the worker can still accept the valid ones.
     """
     violations = [
         (path, text) for path, text in find_message_violations(request) if not is_column_value_path(request, path)
@@ -327,6 +327,6 @@ def validate_to_status(request: Message) -> status_pb2.Status | None:
 
 
 def count_positions(batch: courier_pb.LocationBatch) -> int:
-    """Return how many positions to charge for a batch: the length of its longest column, from 1 to MAX_BATCH."""
+    """Return the number of positions to charge for: the batch's longest column length, clamped to [1, MAX_BATCH]."""
     length = max(len(batch.latitudes), len(batch.longitudes), len(batch.offsets_ms), len(batch.accuracies_metres))
     return min(max(length, 1), MAX_BATCH)

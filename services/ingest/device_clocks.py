@@ -7,48 +7,48 @@ from dataclasses import dataclass, field
 
 # --- One device
 #
-# Each sample is the offset plus the delay of the message, which is never negative. The estimate therefore follows a
-# lower reading of the clock at once, and higher ones slowly. A much higher reading comes from a late message or from a
-# clock that was set, and a position far from the estimate may have a wrong time: such samples count only after several
-# agree.
+# Each sample is the true offset plus the message's delay, which is never negative. The estimate therefore drops to a
+# lower sample immediately, but rises only gradually. A much higher sample means either a delayed message or a clock
+# adjustment, and a GPS fix far from the estimate may simply have a bad timestamp. Such outliers are accepted only once
+# several of them agree.
 #
-# When a courier may have changed phones, the new phone's clock is assumed to be correct. Until several samples agree,
-# the earlier phone's estimate is kept as an alternative: one sample near that estimate restores it.
+# When a courier may have switched phones, the new phone's clock is assumed to be correct. The previous estimate is kept
+# as a fallback until several samples confirm this, and a single sample close to the fallback restores it.
 
-# The largest offset that is corrected (milliseconds).
+# Maximum offset to correct for, in milliseconds.
 MAX_OFFSET_MS = 86_400_000
-# Samples within this distance of the estimate refine it (milliseconds).
+# Samples within this many milliseconds of the estimate refine it. Any others are outliers.
 NEAR_MS = 5_000
-# Samples far from the estimate count when this many of them in a row agree.
+# Outliers are accepted once this many consecutive ones agree.
 CONFIRMATIONS = 3
-# Samples agree if they differ by at most this much from the first.
+# Outliers agree if they are all within this many milliseconds of the first.
 AGREEMENT_MS = 8_000
-# Higher samples must also span this time, because delayed messages arrive in a burst and all look like a slow clock.
-# An app that sends the same position again and again never meets these conditions, because its samples grow.
+# High outliers must also span this long, because delayed messages arrive in a burst and all suggest a slow clock.
+# An app that keeps resending the same position never meets these conditions, because its samples keep growing.
 CONFIRMED_AFTER_MS = 10_000
-# A higher sample moves the estimate by the difference divided by this number.
+# A higher sample moves the estimate by 1/SMOOTHING of the difference.
 SMOOTHING = 8
 
 
 @dataclass(slots=True)
 class DeviceClock:
-    """The estimate for one device.
+    """The estimated clock offset of one device.
 
     Attributes:
         offset_ms: Server time minus device time.
-        known: Whether the offset comes from samples, and is not the initial value.
+        known: Whether the offset has been measured, as opposed to being the default.
     """
 
     offset_ms: int = 0
     known: bool = False
-    # (arrival, sample) of the latest samples in a row that are far from the estimate.
+    # The current run of consecutive outliers, as (arrival time, sample).
     _far_samples: list[tuple[int, int]] = field(default_factory=list)
-    # Another possible offset, and how many samples in a row were near ``offset_ms`` since it became possible.
+    # The fallback offset, and the number of consecutive samples close to ``offset_ms`` since the fallback was set.
     _other_ms: int | None = None
     _near_count: int = 0
 
     def expect_another_device(self) -> None:
-        """Assume a correct clock, because the phone may have changed. Keep the old estimate as an alternative."""
+        """Reset the offset to zero because the phone may have changed, keeping the old estimate as a fallback."""
         # If this phone has no estimate yet, keep the previous phone's estimate.
         self._other_ms = self.offset_ms or self._other_ms
         self.offset_ms = 0
@@ -57,19 +57,19 @@ class DeviceClock:
         self._far_samples.clear()
 
     def begin(self, device_ms: int, received_ms: int) -> None:
-        """Use the first reading of a connection as the estimate, because the device may be a different one."""
+        """Reset the estimate to a connection's first clock reading, since the device may have changed."""
         sample = received_ms - device_ms
         if abs(sample) <= MAX_OFFSET_MS:
             self._adopt(sample)
 
     def read(self, device_ms: int, received_ms: int) -> None:
-        """Update the estimate with a later reading of the clock."""
+        """Refine the estimate with a subsequent clock reading."""
         sample = received_ms - device_ms
         if abs(sample) > MAX_OFFSET_MS:
             return
 
         if not self.known or sample < self.offset_ms:
-            # A lower sample has a shorter delay, so it is more accurate.
+            # A lower sample had less network delay, so it is more accurate.
             self._adopt(sample)
         elif sample - self.offset_ms <= NEAR_MS:
             self.offset_ms += (sample - self.offset_ms) // SMOOTHING
@@ -78,10 +78,10 @@ class DeviceClock:
             self._note_far(received_ms, sample)
 
     def observe(self, newest_ms: int, received_ms: int) -> None:
-        """Update the estimate with the time of the newest position in a batch that has no reading of the clock.
+        """Refine the estimate from the newest timestamp in a location batch that has no clock reading.
 
-        Positions may be old, and a single one may have a wrong time. A change by more than NEAR_MS therefore needs
-        several batches that agree.
+        Positions may be old, and any one of them may have a bad timestamp. A change of more than NEAR_MS therefore has
+        to be confirmed by several batches.
         """
         sample = received_ms - newest_ms
         if abs(sample) > MAX_OFFSET_MS:
@@ -105,14 +105,14 @@ class DeviceClock:
                 self._adopt(self.offset_ms)
 
     def _adopt(self, offset_ms: int) -> None:
-        """Use this offset, and discard the alternatives."""
+        """Set the estimate, discarding the fallback and any pending outliers."""
         self.offset_ms = offset_ms
         self.known = True
         self._other_ms = None
         self._far_samples.clear()
 
     def _note_far(self, received_ms: int, sample: int) -> None:
-        """Store a sample far from the estimate. When enough in a row agree, use the lowest as the new estimate."""
+        """Record an outlier. Once enough consecutive outliers agree, adopt the lowest as the new estimate."""
         if self._far_samples and abs(sample - self._far_samples[0][1]) > AGREEMENT_MS:
             self._far_samples.clear()
         self._far_samples.append((received_ms, sample))
@@ -121,31 +121,31 @@ class DeviceClock:
         if len(self._far_samples) >= CONFIRMATIONS and confirmed:
             self._adopt(min(far for _, far in self._far_samples))
         elif len(self._far_samples) > CONFIRMATIONS:
-            # Keep the latest samples, and the first one for its time.
+            # Keep the latest samples, plus the first, which marks when the run started.
             del self._far_samples[1]
 
 
 # --- All devices
 
-# Record an estimate if it differs by this much from the one on the log.
+# Log an estimate only if it differs from the last logged value by at least this much.
 MIN_LOGGED_CHANGE_MS = 5_000
-# Record a courier's estimate at most once in this time.
+# Minimum interval between two logged estimates for the same courier.
 LOGGED_EVERY_MS = 60_000
 
 
 class DeviceClocks:
-    """The estimates by courier number. ``logged``: returns a courier's offset on the log in milliseconds, or None."""
+    """Clock estimates by courier number. ``logged`` returns a courier's last logged offset in milliseconds, or None."""
 
     def __init__(self, logged: Callable[[int], int | None]) -> None:
         self._get_logged_ms = logged
         self._clocks: dict[int, DeviceClock] = {}
-        # Numbers of couriers whose estimate may differ from the log.
+        # Couriers whose estimate may differ from the logged value.
         self._changed: set[int] = set()
-        # The time when each courier's estimate was last recorded.
+        # When each courier's estimate was last logged.
         self._recorded_ms: dict[int, int] = {}
 
     def clear(self) -> None:
-        """Forget all estimates after a load of the market, because a number may now belong to another courier."""
+        """Discard all estimates after a market reload, because courier numbers may have been reassigned."""
         self._clocks.clear()
         self._changed.clear()
         self._recorded_ms.clear()
@@ -155,27 +155,27 @@ class DeviceClocks:
         return self._get_clock(number).offset_ms
 
     def estimate_ms(self, number: int) -> int | None:
-        """Return the offset, or None before the first reading."""
+        """Return the estimated offset in milliseconds, or None if it has not been measured yet."""
         clock = self._get_clock(number)
         return clock.offset_ms if clock.known else None
 
     def expect_another_device(self, number: int) -> None:
-        """Begin a new estimate, because the courier may have another phone now; see DeviceClock."""
+        """Reset a courier's estimate because they may have switched phones. See ``DeviceClock``."""
         self._get_clock(number).expect_another_device()
         self._changed.add(number)
 
     def begin(self, number: int, device_ms: int, received_ms: int) -> None:
-        """Use the first reading of a connection; see DeviceClock."""
+        """Reset a courier's estimate to a connection's first clock reading. See ``DeviceClock.begin``."""
         self._get_clock(number).begin(device_ms, received_ms)
         self._changed.add(number)
 
     def read(self, number: int, device_ms: int, received_ms: int) -> None:
-        """Use a later reading of the clock; see DeviceClock."""
+        """Refine a courier's estimate with a subsequent clock reading. See ``DeviceClock.read``."""
         self._get_clock(number).read(device_ms, received_ms)
         self._changed.add(number)
 
     def observe(self, number: int, newest_ms: int, received_ms: int) -> None:
-        """Use the time of the newest position in a batch; see DeviceClock."""
+        """Refine a courier's estimate from the newest timestamp in a batch. See ``DeviceClock.observe``."""
         clock = self._get_clock(number)
         before = clock.offset_ms, clock.known
         clock.observe(newest_ms, received_ms)
@@ -183,7 +183,7 @@ class DeviceClocks:
             self._changed.add(number)
 
     def take_due(self, now_ms: int) -> list[tuple[int, int]]:
-        """Return (courier number, offset in milliseconds) of the estimates to record now, and mark them as recorded."""
+        """Return the estimates that are due to be logged as (courier number, offset in ms), and mark them as logged."""
         due: list[tuple[int, int]] = []
         for number in sorted(self._changed):
             clock = self._get_clock(number)

@@ -34,23 +34,23 @@ from services.ingest.validation import (
 
 # --- Trail
 
-# Milliseconds between two stored positions.
+# The trail stores one position per interval of this many milliseconds.
 EVERY_MS = 120_000
-# The number of stored positions of each courier: 2 h 8 min in total.
+# Positions stored per courier, covering 2 h 8 min.
 SLOTS = 64
 
 
 class PositionTrail:
-    """Stores positions by courier number. A new position replaces the one from 2 h 8 min before."""
+    """A ring buffer of recent positions for each courier, indexed by courier number. It wraps after 2 h 8 min."""
 
     def __init__(self) -> None:
         self._times_ms = np.full((1024, SLOTS), -1, np.int64)
-        # Degrees in single precision, which is exact to 2 m.
+        # Degrees in single precision, accurate to 2 m.
         self._places = np.zeros((1024, SLOTS, 2), np.float32)
         self._is_rough = np.zeros((1024, SLOTS), bool)
 
     def note(self, updates: PositionUpdates, *, is_rough: bool = False) -> None:
-        """Store positions, in any order. Keep only the newest position of each two-minute slot."""
+        """Store positions, keeping only the newest in each two-minute slot. The input can be in any order."""
         if not updates.numbers.size:
             return
 
@@ -66,14 +66,14 @@ class PositionTrail:
         times = times[fresh]
         slots = slots[fresh]
 
-        # For equal indices, NumPy assigns the last value, which is the newest.
+        # With duplicate indices, NumPy keeps the last value assigned, which is the newest.
         self._times_ms[numbers, slots] = times
         self._places[numbers, slots, 0] = updates.latitudes[order]
         self._places[numbers, slots, 1] = updates.longitudes[order]
         self._is_rough[numbers, slots] = is_rough
 
     def get_sightings(self, number: int) -> Sightings:
-        """Return a courier's stored positions in order of time."""
+        """Return a courier's stored positions, oldest first."""
         if number >= len(self._times_ms):
             return Sightings.none()
 
@@ -93,9 +93,9 @@ class PositionTrail:
 
 # --- Intake
 
-# When this many batches are waiting, the intake processes them before the next tick. That takes about 10 ms.
+# Drain the queue without waiting for the next tick once it has this many batches. That takes about 10 ms.
 MAX_WAITING_BATCHES = 256
-# Reasons for unused positions, besides those of PositionFault: columns of different lengths, and a server error.
+# Reasons for discarding positions that PositionFault does not cover: a malformed batch and a server error.
 SHAPE = "shape"
 FAILED = "failed"
 STALE = REASONS[courier_pb.POSITION_FAULT_STALE]
@@ -108,18 +108,18 @@ Report = Callable[[Exception], None]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PendingBatch:
-    """A location batch that waits for the intake.
+    """A location batch waiting to be processed.
 
     Attributes:
         courier_number: The sender.
         batch: The positions.
-        received_ms: The time of arrival, in Unix milliseconds of the market's clock.
-        refuse: Called if some or all positions are invalid.
-        ignore: Called with the valid positions if they do not change the courier's known position.
-        from_tracker: Whether a tracker app sent it. Such an app sends stored positions one by one, so their age says
-            nothing about the device's clock.
-        skips_ack: Whether the app asked for no acknowledgement. It repeats such batches after a restart of the
-            server, so they can be stale although the device works well.
+        received_ms: When the batch arrived, in Unix milliseconds of market time.
+        refuse: Called if any of the positions are invalid.
+        ignore: Called with positions that are valid but do not update the courier's live position.
+        from_tracker: Whether the batch came from a tracker app. Trackers upload buffered positions one at a time, so
+            their age cannot be used to estimate the device's clock offset.
+        skips_ack: Whether the app opted out of acknowledgements. It resends such batches after a server restart, so
+            they can be stale even if the device is working properly.
     """
 
     courier_number: int
@@ -133,7 +133,7 @@ class PendingBatch:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Columns:
-    """Batches in columns. Batch i has ``lengths[i]`` position updates, from row ``starts[i]`` on."""
+    """Batches in columnar form. Batch i occupies ``lengths[i]`` rows, starting at row ``starts[i]``."""
 
     items: list[PendingBatch]
     updates: PositionUpdates
@@ -145,23 +145,23 @@ class _Columns:
 
 
 class LocationIntake:
-    """Processes location batches.
+    """Queues location batches, then validates them and updates the live index in bulk.
 
     Args:
-        index: Receives the newest usable position of each batch.
-        clocks: The estimates of the devices' clocks.
-        report: Called with the error of a batch that the server cannot process.
-        outcomes: Learns whether each batch was used.
+        index: Receives the newest usable position from each batch.
+        clocks: The device clock offset estimates.
+        report: Called with the exception if processing a batch fails.
+        outcomes: Notified of whether each batch was used.
         trail: Receives the positions that count as evidence for pay.
-        wake: Called when something waits for the next drain.
-        is_planar: Returns whether positions are x and y, so that 0,0 is an ordinary place.
+        wake: Called when work is queued for the next drain.
+        is_planar: Returns whether coordinates are planar x and y, in which case (0, 0) is a valid position.
 
     Attributes:
         accepted: The number of accepted positions.
-        refused: The number of batches with refused positions.
-        reasons: The number of unused positions by reason.
+        refused: The number of batches with rejected positions.
+        reasons: The number of discarded positions, by reason.
         ignored_batches: The number of consecutive batches without a usable fix, by courier number.
-        rough_fixes: The newest ignored fix that counts as evidence for pay, by courier number.
+        rough_fixes: The newest ignored fix that still counts as evidence for pay, by courier number.
     """
 
     def __init__(
@@ -192,7 +192,7 @@ class LocationIntake:
 
     @property
     def is_waiting(self) -> bool:
-        """Return whether there is something to do in the next drain."""
+        """Return whether any batches or callbacks are waiting for the next drain."""
         return bool(self._waiting or self._after_drain)
 
     def add(self, pending: PendingBatch) -> None:
@@ -203,12 +203,12 @@ class LocationIntake:
             self._wake()
 
     def call_after_drain(self, callback: Callable[[], None]) -> None:
-        """Call a function once, after the batches that wait now are in the live index."""
+        """Register a one-off callback to run once the currently queued batches are in the live index."""
         self._after_drain.append(callback)
         self._wake()
 
     def drain(self) -> None:
-        """Add the waiting batches to the live index. Refuse invalid positions, and use the others of the same batch."""
+        """Apply the queued batches to the live index. Invalid positions are rejected without discarding their batch."""
         if not self.is_waiting:
             return
 
@@ -224,7 +224,7 @@ class LocationIntake:
                 callback()
 
     def _process_all(self, batches: list[PendingBatch]) -> None:
-        """Process all batches together. If that fails, halve them until only the failing batch is refused."""
+        """Process the batches in bulk. On an error, bisect them so that only the faulty batch is rejected."""
         if not batches:
             return
 
@@ -260,7 +260,7 @@ class LocationIntake:
         has_newest = newest >= 0
         updates = columns.updates
         rows = newest[has_newest]
-        # A time slightly in the future counts as now.
+        # Clamp timestamps that are slightly in the future to the arrival time.
         times = np.minimum(updates.times_ms[rows], columns.received_ms[rows])
         rejected = self._index.update(
             PositionUpdates(updates.numbers[rows], updates.latitudes[rows], updates.longitudes[rows], times)
@@ -278,7 +278,7 @@ class LocationIntake:
         self._report_outcomes(columns, violations, has_newest, set(rejected.stale.tolist()))
 
     def _ignore_unusable(self, columns: _Columns, faults: Ints, has_usable: Bools) -> None:
-        """Count and report unusable fixes. Only a batch without any usable fix counts towards a notice."""
+        """Count and report unusable fixes. A batch counts towards a notice only if none of its fixes are usable."""
         for index in np.flatnonzero(np.logical_or.reduceat(faults != 0, columns.starts)).tolist():
             pending = columns.items[index]
             start = columns.starts[index]
@@ -297,10 +297,10 @@ class LocationIntake:
                 self._outcomes.record_unused(pending.courier_number, reasons, pending.received_ms)
 
     def _keep_rough_fixes(self, columns: _Columns, faults: Ints) -> None:
-        """Keep the ignored fixes that still count as evidence for pay.
+        """Keep the inaccurate fixes that still count as evidence for pay.
 
-        A fix counts unless the courier's live position rules it out. Its accuracy never widens a tolerance, so
-        overstating the error gains nothing.
+        A fix counts unless it is unreachable from the courier's live position. The reported accuracy never widens any
+        tolerance, so there is nothing to gain from overstating the GPS error.
         """
         is_rough = (faults != 0) & (faults != ZERO)
         fixes = _select(columns, is_rough)
@@ -320,7 +320,7 @@ class LocationIntake:
             self._trail.note(_select(columns, is_rough), is_rough=True)
 
     def _correct_times(self, columns: _Columns) -> _Columns:
-        """Update the estimates of the devices' clocks, and return the columns with corrected times."""
+        """Update the device clock estimates, and return the columns with corrected timestamps."""
         updates = columns.updates
         lengths = columns.lengths
         starts = columns.starts
@@ -330,7 +330,7 @@ class LocationIntake:
             (clocks.offset_ms(pending.courier_number) for pending in columns.items), np.int64, lengths.size
         )
         times = updates.times_ms + np.repeat(old_offsets_ms, lengths)
-        # Ignore positions in the future, unless the batch has no others.
+        # Ignore future timestamps, unless the batch contains nothing else.
         plausible_ms = np.where(
             times <= columns.received_ms + MAX_CLOCK_SKEW_MS, updates.times_ms, np.iinfo(np.int64).min
         )
@@ -345,7 +345,7 @@ class LocationIntake:
             elif batch.HasField("start_time") and not pending.from_tracker:
                 clocks.observe(pending.courier_number, newest_ms, pending.received_ms)
 
-        # Without a start_time, the times already follow the server's clock.
+        # Batches without a start_time are already timed by the server's clock.
         offsets_ms = (
             clocks.offset_ms(pending.courier_number) if pending.batch.HasField("start_time") else 0
             for pending in columns.items
@@ -361,7 +361,7 @@ class LocationIntake:
         return replace(columns, updates=corrected)
 
     def _find_newest(self, columns: _Columns, is_valid: Bools) -> Ints:
-        """Return the row of each batch's newest valid position, or -1. The last one wins a tie."""
+        """Return the row of each batch's newest valid position, or -1 if it has none. Ties go to the last row."""
         times = columns.updates.times_ms
         starts = columns.starts
         lengths = columns.lengths
@@ -401,7 +401,7 @@ class LocationIntake:
         pending.refuse(refusal)
 
     def _report_outcomes(self, columns: _Columns, violations: Ints, has_usable: Bools, stale: set[int]) -> None:
-        """Report for each batch of valid positions whether it was used or contained only old positions."""
+        """Report whether each valid batch was used or contained only stale positions."""
         if self._outcomes is None:
             return
 
@@ -420,7 +420,7 @@ class LocationIntake:
 
 
 def _report_ignored(columns: _Columns, is_usable: Bools, newest: Ints, rejected: Rejected) -> None:
-    """Report valid positions that the live index has rejected: all of a stale batch, or the newest if it jumps."""
+    """Report valid positions that the live index rejected: all of a stale batch, or just the newest after a jump."""
     stale = set(rejected.stale.tolist())
     jumps = set(rejected.jumps.tolist())
     if not stale and not jumps:
@@ -437,7 +437,7 @@ def _report_ignored(columns: _Columns, is_usable: Bools, newest: Ints, rejected:
 
 
 def _to_columns(batches: list[PendingBatch]) -> _Columns:
-    """Return the batches in columns. The times follow the devices' clocks."""
+    """Convert batches to columnar form, without correcting timestamps for device clock offsets."""
     count = len(batches)
     lengths = np.fromiter((len(pending.batch.latitudes) for pending in batches), np.int64, count)
     numbers = np.fromiter((pending.courier_number for pending in batches), np.int64, count)
@@ -463,7 +463,7 @@ def _to_columns(batches: list[PendingBatch]) -> _Columns:
 
 
 def _select(columns: _Columns, rows: Bools) -> PositionUpdates:
-    """Return some of the position updates. A time slightly in the future counts as now."""
+    """Return the updates selected by the ``rows`` mask, with future timestamps clamped to the arrival time."""
     updates = columns.updates
     times = np.minimum(columns.updates.times_ms, columns.received_ms)
     if rows.all():
@@ -472,7 +472,7 @@ def _select(columns: _Columns, rows: Bools) -> PositionUpdates:
 
 
 def _concatenate(code: str, columns: Iterable[Any]) -> np.ndarray:
-    """Concatenate repeated fields. ``array`` is the fastest conversion from protobuf's containers to NumPy."""
+    """Concatenate repeated protobuf fields into a NumPy array. Going through ``array`` is the fastest conversion."""
     joined = array(code)
     for column in columns:
         joined.fromlist(column[:])
@@ -480,7 +480,7 @@ def _concatenate(code: str, columns: Iterable[Any]) -> np.ndarray:
 
 
 def _concatenate_optional(code: str, columns: list[Any], lengths: Ints) -> np.ndarray:
-    """Concatenate repeated fields, with ``lengths[i]`` zeros in place of an empty field i."""
+    """Concatenate repeated protobuf fields, substituting ``lengths[i]`` zeros if field i is empty."""
     joined = np.zeros(int(lengths.sum()), np.dtype(code))
     has_values = np.fromiter(map(bool, columns), bool, len(columns))
     if has_values.any():

@@ -28,31 +28,31 @@ from services.runtime.failures import Failures, Loop
 
 @dataclass(frozen=True, slots=True)
 class ClockReading:
-    """The time in a message by the device's clock, and its arrival by the market's clock, both in Unix milliseconds."""
+    """A message's send time (device clock) and arrival time (market clock), both in Unix milliseconds."""
 
     device_ms: int
     received_ms: int
 
     @classmethod
     def from_message(cls, message: courier_pb.Hello | courier_pb.GoOnline, received_us: int) -> ClockReading | None:
-        """Return the reading in a message, or None if it has none."""
+        """Return the message's clock reading, or None if ``client_time`` is not set."""
         if not message.HasField("client_time"):
             return None
         return cls(message.client_time.ToMilliseconds(), received_us // 1000)
 
 
 class Positions:
-    """The present positions of couriers, and the time when the server last heard from them.
+    """Tracks each courier's current position and when the server last heard from them.
 
     Args:
-        market: Returns the market that is in memory now.
+        market: Returns the current in-memory market.
         clock: The market's clock.
-        failures: Receives the errors of batches that cannot be processed.
-        notify: Sends a notice to a courier by id.
-        renew_grace: Called with the courier's id whenever their app makes contact.
-        is_in_grace: Returns whether a streaming app's last contact is so recent that no limit applies yet.
+        failures: Collects errors raised while processing batches.
+        notify: Sends a notice to the courier with the given ID.
+        renew_grace: Called with the courier's ID whenever their app makes contact.
+        is_in_grace: Returns whether a courier's streaming app is in its grace period, during which no timeouts apply.
         subscriptions: Returns a courier's push subscriptions.
-        wake: Called when there are new batches or clock readings, so that the next tick processes them.
+        wake: Called when new batches or clock readings arrive, so that the next tick processes them.
     """
 
     def __init__(
@@ -74,10 +74,10 @@ class Positions:
         self._is_in_grace = is_in_grace
         self._subscriptions = subscriptions
 
-        # The time when the server last heard from each courier, by number. The default is the time of the load.
+        # When the server last heard from each courier, by courier number. Defaults to when the market was loaded.
         self._heard_ms: Ints = np.zeros(0, np.int64)
         self._loaded_ms = 0
-        # The same for the app that shows offers. An app that only sends positions does not count.
+        # The same, but counting only apps that can show offers. Trackers, which only send positions, are excluded.
         self._called_ms: Ints = np.zeros(0, np.int64)
 
         self.index = LiveIndex()
@@ -92,16 +92,16 @@ class Positions:
         self.phones = Phones(self.sightings, self.index.positions_e7, self.seen, self.intake.rough_fixes)
 
     def restore_from_log(self, courier_ids: Iterable[str]) -> None:
-        """Use the positions on the log after a load of the market, until the couriers report new ones.
+        """Restore the last logged positions after the market loads, to be used until couriers report new ones.
 
-        Treat all couriers as heard from just now, except couriers who were already silent.
+        Every courier's last contact time is reset to now, unless they were already marked as silent.
         """
         self.clocks.clear()
         self._notices.clear()
         market = self._market()
         now_ms = self._clock.now() // 1000
 
-        # Count from the load, because apps could not reach the market before.
+        # Measure silence from now, because apps could not reach the market before it was loaded.
         self._loaded_ms = now_ms
         self._grow()
         self._heard_ms.fill(now_ms)
@@ -120,9 +120,9 @@ class Positions:
             self.index.set_position(*row)
 
     def record_contact(self, courier_id: str, *, from_tracker: bool = False) -> None:
-        """Record a sign of life of the courier's phone.
+        """Record that the server has just heard from a courier's phone.
 
-        A tracker app cannot show offers, so its contact does not make the courier count as reachable.
+        Tracker apps cannot show offers, so contact from a tracker does not make the courier reachable.
         """
         if not from_tracker:
             self._renew_grace(courier_id)
@@ -136,22 +136,22 @@ class Positions:
             self._called_ms[number] = self._heard_ms[number]
 
     def heard_ms(self, number: int) -> int:
-        """Return the time when the server last heard from the courier, in Unix milliseconds of the market's clock."""
+        """Return when the server last heard from a courier, in Unix milliseconds of market time."""
         return int(self._heard_ms[number])
 
     def find_quiet(self, numbers: Ints, since_us: int) -> Ints:
-        """Return the numbers of the couriers whose phone has made no contact since a market time."""
+        """Filter ``numbers`` to the couriers who have not been heard from since ``since_us`` (market time)."""
         quiet: Ints = numbers[self._heard_ms[numbers] * 1000 < since_us]
         return quiet
 
     def find_stale(self, numbers: Ints, now_us: int) -> Ints:
-        """Return the numbers of the couriers whose position is too old for matching, in the given order."""
+        """Filter ``numbers`` to the couriers whose position is too old for matching, preserving the order."""
         oldest_ms = (now_us - position_limit_us(queries.policy(self._market()))) // 1000
         stale: Ints = numbers[self.index.times_ms(numbers) < oldest_ms]
         return stale
 
     def find_unreachable(self, numbers: Ints, now_us: int) -> list[int]:
-        """Return the numbers of the couriers with neither recent contact from their app nor a push subscription."""
+        """Filter ``numbers`` to the couriers who have neither recent app contact nor a push subscription."""
         policy = queries.policy(self._market())
         limit_us = duration_us(policy.couriers.contact_limit) or position_limit_us(policy)
         oldest_ms = (now_us - limit_us) // 1000
@@ -164,23 +164,23 @@ class Positions:
         return unreachable_numbers
 
     def _grow(self) -> None:
-        """Extend the contact times to all couriers that the market knows."""
-        count = len(queries.numbers_by_id(self._market())) + 1  # numbers begin at 1
+        """Grow the contact time arrays to cover every courier in the market."""
+        count = len(queries.numbers_by_id(self._market())) + 1  # courier numbers start at 1
         if count > self._called_ms.size:
             self._heard_ms = np.append(self._heard_ms, np.full(count, self._loaded_ms))
             self._called_ms = np.append(self._called_ms, np.full(count, self._loaded_ms))
 
     def find_old_positions(self, now_us: int) -> frozenset[int]:
-        """Return the numbers of couriers online whose position is too old for matching."""
+        """Return the numbers of online couriers whose position is too old for matching."""
         return frozenset(self.find_stale(queries.online_couriers(self._market()), now_us).tolist())
 
     def stale_online(self, now_us: int) -> frozenset[int]:
-        """Return the numbers of couriers online whom matching leaves out: for an old position, or as unreachable."""
+        """Return the numbers of online couriers who are excluded from matching as stale or unreachable."""
         online = queries.online_couriers(self._market())
         return frozenset((*self.find_stale(online, now_us).tolist(), *self.find_unreachable(online, now_us)))
 
     def get_live_position(self, courier_id: str) -> courier_pb.LivePosition | None:
-        """Return the newest position of a courier with its age, or None if the courier is offline."""
+        """Return a courier's latest position and its age, or None if they are offline or have no position."""
         market = self._market()
         now = self._clock.now()
         courier = queries.couriers(market).get(courier_id)
@@ -201,9 +201,9 @@ class Positions:
         )
 
     def read_clock(self, courier_id: str, reading: ClockReading, *, first: bool) -> bool:
-        """Update the estimate of a device's clock, and return True. Return False for a courier who was never online.
+        """Update a device's clock estimate and return True, or return False if the courier has never been online.
 
-        ``first``: whether it is the first reading of a connection. The device may then be a different one.
+        ``first`` marks a connection's first reading, which resets the estimate because the device may have changed.
         """
         number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is None:
@@ -215,13 +215,13 @@ class Positions:
         return True
 
     def clock_offset_us(self, courier_id: str) -> int:
-        """Return how far the clock of the courier's device is behind, in microseconds, or 0 if that is not known."""
+        """Return how many microseconds the courier's device clock is behind the server's, or 0 if unknown."""
         self.intake.drain()
         number = queries.numbers_by_id(self._market()).get(courier_id)
         return self.clocks.offset_ms(number) * 1000 if number is not None else 0
 
     def courier_view(self, courier_id: str) -> courier_pb.Courier:
-        """Return a copy of a courier's record with the present estimate of the device's clock."""
+        """Return a copy of a courier's record with the current estimate of their device's clock offset."""
         market = self._market()
         courier = market.courier_view(courier_id)
         courier.ClearField("clock_offset")
@@ -231,14 +231,14 @@ class Positions:
         return courier
 
     def expect_another_device(self, courier_id: str) -> None:
-        """Stop applying the clock offset of the courier's earlier phone, unless new positions match that offset."""
+        """Stop applying the previous phone's clock offset, unless new positions turn out to match it."""
         number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is not None:
             self.clocks.expect_another_device(number)
             self._wake()
 
     def add_courier(self, body: events_pb.CourierOnline) -> None:
-        """Add the position of a courier who has just come online. Raises nothing."""
+        """Record the position of a courier who has just come online. Errors are reported rather than raised."""
         now_ms = self._clock.now() // 1000
         self._grow()
         self._heard_ms[body.courier_number] = now_ms
@@ -248,19 +248,19 @@ class Positions:
         earlier_ms = timestamp_us(body.position_time) // 1000
         try:
             self.index.set_position(body.courier_number, body.latitude_e7, body.longitude_e7, earlier_ms or now_ms)
-            if not earlier_ms:  # a position that is reused from earlier is no new evidence for the trail
+            if not earlier_ms:  # a reused position is not new evidence, so keep it out of the trail
                 row = body.courier_number, from_e7(body.latitude_e7), from_e7(body.longitude_e7), now_ms
                 self.trail.note(PositionUpdates(*(np.array([value]) for value in row)))
-        except Exception as error:  # one courier must not affect others
+        except Exception as error:  # one courier's failure must not affect the others
             self._report(error)
 
     def get_delta(self, numbers: Ints) -> PositionDelta:
-        """Return the live positions that differ from those on the log, for these couriers."""
+        """Return the live positions of these couriers, omitting any that match the last logged position."""
         with_position = numbers[self.index.has_position(numbers)]
         return queries.position_delta(self._market(), with_position, *self.index.positions_e7(with_position))
 
     def sightings(self, courier_id: str) -> Sightings:
-        """Return a courier's positions of the last two hours, including those that wait for the intake."""
+        """Return a courier's GPS trail for the last two hours, including positions still queued in the intake."""
         number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is None:
             return Sightings.none()
@@ -269,7 +269,7 @@ class Positions:
         return self.trail.get_sightings(number)
 
     def clocks_to_log(self) -> list[Command]:
-        """Return commands that record new estimates of devices' clocks on the log."""
+        """Return the commands that record updated device clock estimates in the log."""
         return [
             Command(
                 events_pb.CourierClockEstimated(courier_id=self._courier_id(number), offset=duration(offset_ms * 1000))
@@ -290,9 +290,9 @@ class Positions:
         return queries.courier_id(self._market(), number)
 
     def seen(self, courier_id: str) -> commands.PositionUpdate | None:
-        """Return the newest position of a courier with its time, or None if there is none.
+        """Return a courier's latest position and its timestamp, or None if there is none.
 
-        This includes positions that wait for the intake, because apps send a position right before they report a step.
+        The intake is drained first, because apps send a position immediately before reporting a step.
         """
         self.intake.drain()
         number = queries.numbers_by_id(self._market()).get(courier_id)
@@ -313,9 +313,9 @@ class LivePositions:
     """Implements dispatcher.market.engine.scheduler.PositionSource.
 
     Args:
-        market: The market that is in memory now.
-        positions: The positions of its couriers.
-        is_in_grace: As for Positions.
+        market: The current in-memory market.
+        positions: Its couriers' live positions.
+        is_in_grace: See ``Positions``.
     """
 
     def __init__(self, market: Market, positions: Positions, is_in_grace: Callable[[str], bool]) -> None:
@@ -323,7 +323,7 @@ class LivePositions:
         self._positions = positions
         self._is_in_grace = is_in_grace
 
-    def get_delta(self, numbers: Ints, now_us: int) -> PositionDelta:  # noqa: ARG002 - the live index knows the newest
+    def get_delta(self, numbers: Ints, now_us: int) -> PositionDelta:  # noqa: ARG002 - the live index is always current
         return self._positions.get_delta(numbers)
 
     def positions_e7(self, numbers: Ints, now_us: int) -> tuple[Ints, Ints]:  # noqa: ARG002 - as above

@@ -18,11 +18,11 @@ from services.calls.contract import MAX_BATCH
 # --- Invalid positions
 
 MAX_OFFSET_MS = 86_400_000
-# The contract allows times in the years 2000 to 2199 (Unix seconds). Later ones would not fit into the columns.
+# The API accepts times in the years 2000 to 2199, given here in Unix seconds. Later times would overflow the columns.
 MIN_TIME_S = 946_684_800
 MAX_TIME_S = 7_258_118_400
 NANOS = 1_000_000_000
-# The largest number of invalid positions that the message describes in words. It lists all of them by index.
+# Maximum number of invalid positions to describe individually in an error. All of them are still listed by index.
 MAX_IN_WORDS = 10
 # Less accurate fixes typically come from cell towers, or from a phone with precise location turned off.
 MAX_ACCURACY_M = 500
@@ -34,19 +34,19 @@ FUTURE = courier_pb.POSITION_FAULT_FUTURE
 INACCURATE = courier_pb.POSITION_FAULT_INACCURATE
 INVALID = courier_pb.POSITION_FAULT_INVALID
 ZERO = courier_pb.POSITION_FAULT_ZERO
-# Names of the violations, for example in metrics.
+# Fault names, used in metric labels and elsewhere.
 REASONS = {value: name for value, name in value_names(courier_pb.PositionFault).items() if value}
 
 
 @dataclass(frozen=True, slots=True)
 class BatchRefusal:
-    """The refused positions of a batch.
+    """The positions that were rejected from a batch, and why.
 
     Attributes:
-        accepted: The number of the other positions.
-        fields: (field, violation) in words.
-        indices: The indices of the refused positions by PositionFault. Empty if the whole batch is refused because of
-            its shape.
+        accepted: The number of positions that were not rejected.
+        fields: The violations, as (field path, description) pairs.
+        indices: The indices of the rejected positions, by PositionFault. Empty if the whole batch was rejected, for
+            example because it is malformed.
     """
 
     accepted: int
@@ -54,7 +54,7 @@ class BatchRefusal:
     indices: Mapping[int, list[int]] = field(default_factory=dict)
 
     def positions(self) -> list[courier_pb.RefusedPositions]:
-        """Return the refused positions as messages, one for each kind of violation."""
+        """Return the rejected positions as protobuf messages, one per kind of fault."""
         return [
             courier_pb.RefusedPositions(fault=courier_pb.PositionFault.ValueType(violation), indices=rows)
             for violation, rows in self.indices.items()
@@ -62,7 +62,7 @@ class BatchRefusal:
 
 
 def find_shape_violation(batch: courier_pb.LocationBatch) -> tuple[str, str] | None:
-    """Return (field, violation) if the columns have different lengths or a time is out of range, or None."""
+    """Return (field path, description) if a column has the wrong length or a time is out of range, otherwise None."""
     count = len(batch.latitudes)
     if not 1 <= count <= MAX_BATCH:
         return "locations.latitudes", f"must hold 1 to {MAX_BATCH} positions, not {count}"
@@ -81,12 +81,12 @@ def find_shape_violation(batch: courier_pb.LocationBatch) -> tuple[str, str] | N
 
 
 def find_violations(updates: PositionUpdates, offsets_ms: Ints, received_ms: Ints) -> Ints:
-    """Return the PositionFault of each position update, 0 if there is none; shape (n,).
+    """Return each update's PositionFault, or 0 if it is valid, shape (n,).
 
     Args:
-        updates: The positions, with times that are corrected by the device's clock.
-        offsets_ms: The offset of each, as the device sent it; shape (n,).
-        received_ms: When the server received each; shape (n,).
+        updates: The positions, with timestamps corrected for the device's clock offset.
+        offsets_ms: Each position's time offset within its batch, as sent by the device, shape (n,).
+        received_ms: When the server received each position, shape (n,).
     """
     violations = np.zeros(updates.times_ms.size, np.int64)
     violations[updates.times_ms > received_ms + MAX_CLOCK_SKEW_MS] = FUTURE
@@ -97,9 +97,9 @@ def find_violations(updates: PositionUpdates, offsets_ms: Ints, received_ms: Int
 
 
 def find_unusable(updates: PositionUpdates, accuracies_m: Floats, *, is_planar: bool) -> Ints:
-    """Return the PositionFault of each fix that cannot locate its courier, and 0 for the others; shape (n,).
+    """Return each fix's PositionFault if it is too unreliable to locate the courier, otherwise 0, shape (n,).
 
-    Unlike violations, these faults occur in correct apps, so such fixes are ignored without an error.
+    Unlike violations, these faults also occur in well-behaved apps, so the fixes are ignored rather than rejected.
     """
     faults = np.zeros(accuracies_m.size, np.int64)
     faults[accuracies_m > MAX_ACCURACY_M] = INACCURATE
@@ -110,12 +110,12 @@ def find_unusable(updates: PositionUpdates, accuracies_m: Floats, *, is_planar: 
 
 
 def build_refusal(batch: courier_pb.LocationBatch, violations: Ints, times_ms: Ints, received_ms: int) -> BatchRefusal:
-    """Return the refusal of the invalid positions of a batch.
+    """Build the refusal that describes a batch's invalid positions.
 
     Args:
-        batch: The batch, with n positions.
-        violations: The result of ``find_violations``; shape (n,).
-        times_ms: The times of the positions, corrected for the device's clock; shape (n,).
+        batch: A batch of n positions.
+        violations: The result of ``find_violations``, shape (n,).
+        times_ms: The timestamps, corrected for the device's clock offset, shape (n,).
         received_ms: When the server received the batch.
     """
     invalid = np.flatnonzero(violations)
@@ -129,7 +129,7 @@ def build_refusal(batch: courier_pb.LocationBatch, violations: Ints, times_ms: I
     indices = invalid.tolist()
     all_mistimed = not accepted and list(by_violation) in ([TOO_OLD], [FUTURE])
     if all_mistimed or not batch.offsets_ms:
-        # One message about the time is enough.
+        # The timestamp errors share one cause, so report it only once.
         mistimed = [index for index in indices if violations[index] in (TOO_OLD, FUTURE)]
         if mistimed:
             fields.append(("locations.start_time", _describe_time(float(ahead_s[mistimed[0]]))))
@@ -153,7 +153,7 @@ def _describe_violation(batch: courier_pb.LocationBatch, index: int, violation: 
 
 
 def _describe_time(ahead_s: float) -> str:
-    """Describe a time that is ``ahead_s`` seconds after the server's time, or before it if negative."""
+    """Describe a timestamp that is ``ahead_s`` seconds ahead of the server's clock, or behind it if negative."""
     if ahead_s > 0:
         return f"is {ahead_s:.0f} s after the server's time: set the device's clock, or send client_time"
     return f"is {-ahead_s / 3600:.1f} h before the server's time: positions must be at most 24 hours old"
@@ -161,9 +161,9 @@ def _describe_time(ahead_s: float) -> str:
 
 # --- Notices
 
-# The number of unused batches in a row after which the courier gets a notice.
+# Notify a courier after this many consecutive batches with discarded positions.
 NOTICE_AFTER = 3
-# The minimum time between two notices, in milliseconds.
+# Minimum interval between notices to the same courier, in milliseconds.
 NOTICE_EVERY_MS = 60_000
 
 _CAUSES = {
@@ -184,7 +184,7 @@ Notify = Callable[[int, courier_pb.Notice], None]
 
 @dataclass(slots=True)
 class _Streak:
-    """Unused batches in a row, and the number of their positions by reason."""
+    """A run of consecutive batches with discarded positions, and the number of those positions by reason."""
 
     batches: int = 0
     reasons: Counter[str] = field(default_factory=Counter)
@@ -192,11 +192,11 @@ class _Streak:
 
 
 class RefusalNotices:
-    """Receives the outcome of each courier's batches, and notifies couriers whose positions are not used.
+    """Tracks the outcome of each location batch, and notifies couriers whose positions keep being discarded.
 
     Args:
         notify: Sends a notice to a courier.
-        offset_ms: Returns the offset of a device's clock, or None.
+        offset_ms: Returns the clock offset of a courier's device, or None if it is unknown.
     """
 
     def __init__(self, notify: Notify, offset_ms: Callable[[int], int | None]) -> None:
@@ -208,7 +208,7 @@ class RefusalNotices:
         self._streaks.clear()
 
     def record_unused(self, number: int, reasons: Mapping[str, int], received_ms: int) -> None:
-        """Count a batch with unused positions. Notify the courier after several in a row."""
+        """Record a batch with discarded positions, and notify the courier after several in a row."""
         streak = self._streaks.setdefault(number, _Streak())
         streak.batches += 1
         streak.reasons.update(reasons)
@@ -219,7 +219,7 @@ class RefusalNotices:
             self._streaks[number] = _Streak(notified_ms=received_ms)
 
     def record_used(self, number: int) -> None:
-        """End the streak, because a batch was used."""
+        """Record that a batch was used, which resets the courier's streak."""
         streak = self._streaks.get(number)
         if streak is not None:
             streak.batches = 0
@@ -227,7 +227,7 @@ class RefusalNotices:
 
 
 def build_notice(batches: int, reasons: Mapping[str, int], offset_ms: int | None) -> courier_pb.Notice:
-    """Return a notice with the number of unused positions, the reasons and advice."""
+    """Build a notice that tells the courier how many positions were discarded, why, and how to fix the problem."""
     main_reason = max(reasons, key=lambda reason: reasons[reason])
     causes = "; ".join(f"{count} because {_CAUSES[reason]}" for reason, count in sorted(reasons.items()))
     if main_reason in ("future", "too_old", "stale"):

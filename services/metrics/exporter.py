@@ -25,26 +25,26 @@ _CLASSES: dict[MetricKind, Any] = {
 
 
 class MeasureCollector(Collector):
-    """Reads the measures at each scrape. ``readings``: returns the measures of each market by its id.
+    """Collects the measures on each scrape. ``readings`` returns the current measures by market ID.
 
-    No label names a person. Distributions over people are left out if there are fewer than ten couriers.
+    Labels never identify a person, and per-person distributions are omitted for markets with fewer than ten couriers.
     """
 
     def __init__(self, readings: Callable[[], Mapping[str, Reading]]) -> None:
         self._readings = readings
 
     def collect(self) -> Iterator[Metric]:
-        """Yield each metric with its samples in all markets."""
+        """Yield one family per metric, with samples from every market."""
         readings = self._readings()
         large_markets = {
             market: reading for market, reading in readings.items() if len(reading.records.couriers) >= MIN_GROUP
         }
 
-        # Events can be applied between two yields. Read first, so that both sides of a ratio are of one moment.
+        # Events can be applied between yields, so read these up front to keep both sides of each ratio consistent.
         rows_by_name = {metric.name: _read_rows(metric, readings) for metric in METRICS if not metric.people}
 
         for metric in METRICS:
-            # A statistic over people uses the reading's fixed arrays, so it can have its own step.
+            # Per-person statistics use the reading's frozen arrays, so they can safely be computed between yields.
             rows = _read_rows(metric, large_markets) if metric.people else rows_by_name[metric.name]
             family = _CLASSES[metric.kind](metric.name, metric.help, labels=["market", *metric.labels])
             for row in rows:
@@ -53,7 +53,7 @@ class MeasureCollector(Collector):
 
 
 def _read_rows(metric: declaration.Metric, readings: Mapping[str, Reading]) -> list[tuple[Any, ...]]:
-    """Return the labels of each sample with its value, or with the buckets and the sum of a histogram."""
+    """Return one row per sample: (labels, value), or (labels, buckets, sum) for a histogram."""
     rows: list[tuple[Any, ...]] = []
     for market, reading in readings.items():
         for labels, value in metric.read(reading).items():
@@ -65,7 +65,7 @@ def _read_rows(metric: declaration.Metric, readings: Mapping[str, Reading]) -> l
 
 
 def _build_buckets(histogram: Histogram) -> list[tuple[str, int, Exemplar | None]]:
-    """Return the upper edge, the cumulative count and the latest decision of each bucket."""
+    """Return each bucket's upper bound, cumulative count and exemplar (its most recent decision)."""
     edges = map(floatToGoString, (*histogram.edges, inf))
     exemplars = (
         Exemplar({"decision_id": example[0]}, example[1]) if example else None for example in histogram.examples

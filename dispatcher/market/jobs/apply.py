@@ -52,7 +52,7 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
-# Steps that bring a courier to a stop.
+# Events that can mark a courier's arrival at a stop.
 ArrivalStep = events_pb.CourierArrived | events_pb.StopReported | events_pb.JobCompleted
 ARRIVED = courier_pb.PROGRESS_STEP_ARRIVED
 FAILED = courier_pb.PROGRESS_STEP_FAILED
@@ -70,7 +70,7 @@ def job_placed(state: MarketState, event: Event) -> None:
 
 
 def _queue_or_schedule(state: MarketState, job: job_pb.Job, event: Event) -> None:
-    """Put a placed job into the queue, or set the deadlines of one that is scheduled for later."""
+    """Add a placed job to the queue or, if it is scheduled for later, register its deadlines."""
     if job.state != lifecycle.SCHEDULED:
         enqueue(state, job, event)
         return
@@ -83,7 +83,7 @@ def _queue_or_schedule(state: MarketState, job: job_pb.Job, event: Event) -> Non
 def job_queued(state: MarketState, event: Event) -> None:
     body = event.job_queued
     if body.HasField("job"):
-        # The job had ended, and is open again.
+        # The job had ended and is being reopened.
         state.ended = deque(row for row in state.ended if row[1] != body.job_id)
         state.incidents.setbacks.pop(body.job_id, None)
         _queue_or_schedule(state, enter_job(state, event, body.job), event)
@@ -99,7 +99,7 @@ def job_expired(state: MarketState, event: Event) -> None:
 
 
 def job_cancelled(state: MarketState, event: Event) -> None:
-    """End a job before its pickup. If a courier holds it, settle it and take it from them."""
+    """Cancel a job before pickup. If it has a courier, settle it and unassign them."""
     body = event.job_cancelled
     job = end_job(state, event, body.job_id, lifecycle.CANCELLED, body.by, reason=body.reason, body=body)
     job.fault = body.fault
@@ -113,7 +113,7 @@ def job_cancelled(state: MarketState, event: Event) -> None:
 
 
 def job_released(state: MarketState, event: Event) -> None:
-    """Take a job from its courier, and put it back into the queue."""
+    """Unassign a job from its courier and return it to the queue."""
     body = event.job_released
     job = get_job_for_update(state, body.job_id, event)
     _record_interruption(state, job, event, body.postings)
@@ -137,7 +137,7 @@ def job_released(state: MarketState, event: Event) -> None:
 
     if body.fault == job_pb.FAULT_COURIER:
         record_conduct(state, body.courier_id, released=1.0)
-    # If an hourly courier hands a job back, the event names no fault (see ``build_release_event``).
+    # No fault is recorded when an hourly courier hands a job back (see ``build_release_event``).
     if body.fault == job_pb.FAULT_COURIER or (not body.fault and state.is_hourly(body.courier_id)):
         note_setback(state, body.job_id, body.courier_id, body.reason)
 
@@ -145,7 +145,7 @@ def job_released(state: MarketState, event: Event) -> None:
 def _record_interruption(
     state: MarketState, job: job_pb.Job, event: Event, postings: types_pb.Postings | None = None
 ) -> None:
-    """Remember a job that leaves its courier, because their phone may still hold reports about it."""
+    """Record that a courier's job was interrupted, in case their phone still has unsent reports about it."""
     earlier = state.incidents.find_interrupted(job.job_id, job.courier_id) or snapshot_pb.InterruptedJob()
     earned_amount = journal.sum_earnings_with_held(postings, job.courier_id) if postings else 0
 
@@ -193,7 +193,7 @@ def cash_reported(state: MarketState, event: Event) -> None:
 
 
 def job_failed(state: MarketState, event: Event) -> None:
-    """End and settle a job that was picked up, but not delivered."""
+    """End and settle a job that was picked up but not delivered."""
     body = event.job_failed
     job = state.jobs[body.job_id]
     return_point = state.visits[body.job_id][LAST].point if body.returned else None
@@ -228,7 +228,7 @@ def job_failed(state: MarketState, event: Event) -> None:
 
 
 def job_handed_over(state: MarketState, event: Event) -> None:
-    """Pay the courier for their part, and take the job from them. The next courier's acceptance follows."""
+    """Pay the outgoing courier for their leg and unassign them. A later event records the new courier's acceptance."""
     body = event.job_handed_over
     _record_interruption(state, state.jobs[body.job_id], event, body.postings)
     job = enter_job(state, event, body.job)
@@ -265,12 +265,12 @@ def job_picked_up(state: MarketState, event: Event) -> None:
 
 
 def is_timed(step: events_pb.JobPickedUp | events_pb.JobCompleted) -> bool:
-    """Return whether the courier's app has timed a step. Otherwise its time is an estimate."""
+    """Return whether a step's time was reported by the courier's app rather than estimated."""
     return not step.HasField("occurred") or step.occurred.HasField("reported_time")
 
 
 def ready_reported(state: MarketState, event: Event) -> None:
-    """Record when the goods are ready, and update the job's place in the queue or in its courier's plan."""
+    """Record when the goods will be ready, and update the queue or the courier's plan accordingly."""
     body = event.ready_reported
     job = get_job_for_update(state, body.job_id, event)
     earlier_delay_us = reported_delay_us(state, job)
@@ -292,8 +292,8 @@ def ready_reported(state: MarketState, event: Event) -> None:
 
 
 def _replan_pickup(state: MarketState, job: job_pb.Job, body: events_pb.ReadyReported) -> None:
-    """Update the plan and the ETAs of the job's courier for a new ready time."""
-    # A courier who comes by the ready time is not late.
+    """Update the courier's plan and ETAs after the ready time has changed."""
+    # A courier who arrives by the ready time is not late.
     if timestamp_us(job.announced_pickup_time) < timestamp_us(job.ready_time):
         job.announced_pickup_time.CopyFrom(job.ready_time)
 
@@ -307,7 +307,7 @@ def stop_chosen(state: MarketState, event: Event) -> None:
 
 
 def _replan(state: MarketState, job: job_pb.Job, plan: Sequence[job_pb.PlanStop], not_before_us: int = 0) -> None:
-    """Adopt a new stop order, if any, and update the ETAs from the last known position of the job's courier."""
+    """Switch to the new stop order, if there is one, and recompute ETAs from the courier's last known position."""
     courier = state.couriers[job.courier_id]
     clock = state.clocks[job.courier_id]
     number = state.courier_index[job.courier_id]
@@ -322,7 +322,7 @@ def _replan(state: MarketState, job: job_pb.Job, plan: Sequence[job_pb.PlanStop]
 
 
 def stop_reported(state: MarketState, event: Event) -> None:
-    """Record what happened at a stop after the pickup, and move the courier there."""
+    """Record the courier's progress at a stop after the pickup, and update their position."""
     body = event.stop_reported
     job = get_job_for_update(state, body.job_id, event)
     visit = state.visit(StopKey(body.job_id, body.stop, body.purpose))
@@ -336,7 +336,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
     elif body.step == FAILED and job.kind == types_pb.JOB_KIND_DELIVERY:
         note_setback(state, body.job_id, body.courier_id, body.reason, has_goods=True)
 
-    if visit.rank == LAST:  # record only the arrival: if the stop has ended, a ``stop_changed`` event follows
+    if visit.rank == LAST:  # record only the arrival; if the stop is finished, a ``stop_changed`` event follows
         _reach_last_stop(state, job, step_time, body)
         stop.arrive_time.CopyFrom(step_time)
         move_courier(state, event, job, visit.point, at_us, at_us)
@@ -354,7 +354,7 @@ def stop_reported(state: MarketState, event: Event) -> None:
 
     if stop.HasField("arrive_time"):
         _leave(state, event, job, visit, at_us)
-    elif body.step == FAILED:  # a courier who leaves a stop out may not have gone there
+    elif body.step == FAILED:  # a courier who skips a stop may never have gone there
         move_courier(state, event, job, state.clocks[job.courier_id].position, at_us, at_us)
     else:
         _learn_leg(state, job, visit, body)
@@ -367,7 +367,7 @@ def _reorder_plan(state: MarketState, body: events_pb.JobPickedUp | events_pb.St
 
 
 def _learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, step: ArrivalStep) -> None:
-    """Learn from the leg to a stop, unless an operator has recorded the step: its time is not exact."""
+    """Update travel time estimates from the leg to a stop. Skip operator-entered steps, whose times are imprecise."""
     if step.occurred.by_operator:
         return
 
@@ -385,12 +385,12 @@ def _arrive(state: MarketState, event: Event, job: job_pb.Job, visit: Visit, ste
 
 
 def _leave(state: MarketState, event: Event, job: job_pb.Job, visit: Visit, at_us: int) -> None:
-    """Let the courier leave a stop that they have ended, after the second half of the travel model's service time."""
+    """Move the courier to a finished stop, departing after the second half of the modelled service time."""
     move_courier(state, event, job, visit.point, at_us, at_us + min(visit.setup_us, visit.stay_us))
 
 
 def _reach_last_stop(state: MarketState, job: job_pb.Job, step_time: Timestamp, step: ArrivalStep) -> None:
-    """End the earlier stops whose reports the app has skipped. If it has skipped none, learn from the last leg."""
+    """Close any earlier stops that the app never reported. If there are none, learn from the last leg's travel time."""
     if not reach_last_stop(job, step_time):
         _learn_leg(state, job, state.visits[job.job_id][LAST], step)
 
@@ -410,7 +410,7 @@ def proof_added(state: MarketState, event: Event) -> None:
 
 
 def expense_added(state: MarketState, event: Event) -> None:
-    """Add the expense to the job. It is no part of the courier's earnings, so shift and pay period stay the same."""
+    """Add an expense to a job. Expenses are not earnings, so the courier's shift and pay period are unaffected."""
     body = event.expense_added
     job = get_job_for_update(state, body.job_id, event)
     job.expenses.append(body.expense)
@@ -419,7 +419,7 @@ def expense_added(state: MarketState, event: Event) -> None:
 
 
 def job_completed(state: MarketState, event: Event) -> None:
-    """End and settle a job whose last stop is served."""
+    """Complete and settle a job once its last stop has been served."""
     body = event.job_completed
     job = state.jobs[body.job_id]
     dropoff = state.visits[body.job_id][LAST].point
@@ -441,7 +441,7 @@ def job_completed(state: MarketState, event: Event) -> None:
 
 
 def settle(state: MarketState, job: job_pb.Job, body: JobEnding) -> None:
-    """Add what an ended job cost and paid to its record and to the courier's earnings."""
+    """Record a finished job's ledger postings on the job, and add its pay to the courier's earnings."""
     journal.settle(job, body.postings)
     job.holds_expenses = holds_expenses(body)
     open_period(state, job.courier_id)

@@ -66,10 +66,10 @@ def quote(state: MarketState, request: QuoteJobRequest, context: Context) -> str
     """Price a job without placing it.
 
     Returns:
-        The id of the job, which is also the id of the quote.
+        The job ID, which also serves as the quote ID.
 
     Raises:
-        InvalidField: Zones, tariffs or the schedule forbid the job, or a client sets its fare.
+        InvalidField: The job violates a zone, tariff or scheduling rule, or a client tried to set the fare.
     """
     by_operator = context.role == Role.OPERATOR
     if request.agreed_fare_minor_units and not by_operator:
@@ -87,7 +87,7 @@ def quote(state: MarketState, request: QuoteJobRequest, context: Context) -> str
     _set_decision_ids(job, event, context)
     job.state = lifecycle.QUOTED
 
-    # The quote expires with the first window that closes, after which no courier could keep it.
+    # The quote expires no later than the first time window closes, since no courier could honour it after that.
     closes_us = min(visit.before_us for visit in build_visits(job, state.job_rules.default_service_us))
     valid_until_us = context.now_us + duration_us(state.policy.jobs.quote_validity)
     set_time(job.quote_expire_time, min(valid_until_us, closes_us))
@@ -96,19 +96,19 @@ def quote(state: MarketState, request: QuoteJobRequest, context: Context) -> str
 
 @decides(PlaceJobRequest)
 def place(state: MarketState, request: PlaceJobRequest, context: Context) -> str:
-    """Place a job at the current price, or at the price of an earlier quote.
+    """Place a job, either at the current price or at a previously quoted one.
 
     Returns:
-        The id of the job.
+        The job ID.
 
     Raises:
-        InvalidField: Zones, tariffs or the schedule forbid the job.
-        NotFound: There is no such quote.
+        InvalidField: The job violates a zone, tariff or scheduling rule.
+        NotFound: The quote does not exist.
         NotYours: The quote belongs to another client.
-        WrongState: The quote has expired or is already placed, or the market no longer accepts its job.
+        WrongState: The quote has expired or has already been used, or the market can no longer accept the job.
     """
     if request.HasField("spec"):
-        # In an import, nobody would notice a wrong position.
+        # Operators may place stops far from any road, except in imports, where a wrong position would go unnoticed.
         may_leave_map = context.role == Role.OPERATOR and not context.is_import
         job = place_new(state, context.item_id, request.client_id, request.spec, context, may_leave_map=may_leave_map)
         job.imported = context.is_import
@@ -129,10 +129,10 @@ def place_new(
     *,
     may_leave_map: bool = False,
 ) -> job_pb.Job:
-    """Price a job and place it at once. Return it as its event holds it."""
+    """Price and place a job without a quote, and return the job stored in the drafted JobPlaced event."""
     check_open_jobs(state, client_id, drafts)
 
-    # Filled in place: copying a whole job would be the slowest part of this call.
+    # Build the job directly inside the event, because copying it would dominate this function's run time.
     event = drafts.add()
     job = event.job_placed.job
     job.job_id = job_id
@@ -152,7 +152,7 @@ def _set_decision_ids(job: job_pb.Job, event: events_pb.Event, drafts: Drafts) -
 
 
 def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context) -> job_pb.Job:
-    """Place a job at the price and with the promise that were quoted, if the market still accepts it."""
+    """Place a quoted job at its quoted price and promised time, provided that the market can still accept it."""
     now_us = context.now_us
     if request.quote_id not in state.jobs:
         raise NotFound("job", request.quote_id, f"no quoted job has the id {request.quote_id!r}: request a new quote")
@@ -177,10 +177,10 @@ def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context
 
 
 def place_again(state: MarketState, expired_job: job_pb.Job, delay_us: int, now_us: int, drafts: Drafts) -> None:
-    """Place an expired job again at its price, with a new promise and with its windows ``delay_us`` later.
+    """Requeue an expired job at its original price, with a new promise and its time windows shifted by ``delay_us``.
 
     Raises:
-        WrongState: The market would not accept the job now, or no longer has all of its data.
+        WrongState: The market can no longer accept the job, or no longer has all of its data.
     """
     privacy = state.policy.privacy
     retention_us = min(DAY_US, duration_us(privacy.coarsen_after) or DAY_US)
@@ -216,13 +216,13 @@ def place_again(state: MarketState, expired_job: job_pb.Job, delay_us: int, now_
 
 
 def _get_next_number(state: MarketState, drafts: Drafts) -> int:
-    """Return the number of a new job. One decision can place several."""
+    """Return the next job number, allowing for any jobs already drafted in the same decision."""
     drafted_numbers = [event.job_placed.job.number for event in drafts.events]
     return max([state.last_job_number, *drafted_numbers]) + 1
 
 
 def _mark_placed(state: MarketState, job: job_pb.Job, now_us: int) -> None:
-    """Give a job its promise and its first state: queued, or scheduled for later."""
+    """Set a job's promised time and its initial state, which is either queued or scheduled."""
     set_time(job.place_time, now_us)
     promise_us = compute_promise_us(job, state.job_rules)
     if promise_us is not None:
@@ -241,15 +241,15 @@ def _mark_placed(state: MarketState, job: job_pb.Job, now_us: int) -> None:
 
 @decides(CancelJobRequest)
 def cancel(state: MarketState, request: CancelJobRequest, context: Context) -> str:
-    """Cancel a job for its client, with the fault and the fee that follow from the policy.
+    """Cancel a job at the client's request, assigning fault and any fee according to the policy.
 
     Returns:
-        The id of the job.
+        The job ID.
 
     Raises:
-        NotFound: There is no such job.
+        NotFound: The job does not exist.
         NotYours: The job belongs to another client.
-        WrongState: The job cannot be cancelled in its present state.
+        WrongState: The job cannot be cancelled in its current state.
     """
     now_us = context.now_us
     job = get_client_job(state, request.job_id, request.client_id)
@@ -271,7 +271,7 @@ def draft_cancellation(
     now_us: int,
     drafts: Drafts,
 ) -> None:
-    """Draft the end of a job before its pickup, with the fee and the compensation of the policy's table."""
+    """Draft the events that cancel a job before pickup, with the fee and compensation set by the policy."""
     if job.state == lifecycle.OFFERED:
         for offer in get_open_offers(state, job.offer_id):
             drafts.add(offer_answered=build_withdrawal(offer, f"{_ACTOR_NAMES[by]} cancelled"))
@@ -306,16 +306,16 @@ def draft_cancellation(
 def draft_failure(
     state: MarketState, job: job_pb.Job, failed: events_pb.JobFailed, drafts: Drafts
 ) -> events_pb.JobFailed:
-    """Draft ``failed`` with its postings, and return it.
+    """Draft a JobFailed event from ``failed``, add its ledger postings and return it.
 
-    The courier earns the full pay. The client pays the fare up to the last door that was reached, and can contest that
-    charge. They pay at least the cancellation fee if they are at fault, or if a report ends the job instead of the
-    return that they owe. Cash that a rider has paid counts as the fare.
+    The courier is paid in full. The client is charged up to the last stop reached, and can contest the charge. They pay
+    at least the cancellation fee if they are at fault, or if a courier's report ends the job while a return trip is due
+    at their expense. Any cash that a rider has already paid counts as fare.
     """
     is_ride = job.kind == types_pb.JOB_KIND_RIDE
     is_failed_by_driver = is_ride and failed.by != job_pb.ACTOR_OPERATOR
     is_reached = was_reached(get_dropoff(job)) or (is_failed_by_driver and _is_driven(state, job, drafts.now_us))
-    if job.follow_up.called_off_by or is_reached:  # the fare is that of the trip so far
+    if job.follow_up.called_off_by or is_reached:  # the fare already matches the trip so far
         fare_lines = list(job.fare.lines)
     else:
         fare_lines = prorate_fare(job, measure_served_part(state, job))
@@ -349,7 +349,7 @@ def draft_failure(
 
 
 def _is_driven(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
-    """Return whether the positions of a job's courier reach its drop-off."""
+    """Return whether the courier's GPS trail shows that they reached the drop-off."""
     if state.phones is None:
         return False
     return JobTrail(state, job, Odometer(state, job.courier_id, now_us), now_us).has_reached_last_stop()
@@ -358,7 +358,7 @@ def _is_driven(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
 def _check_and_price(
     state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec, now_us: int, *, may_leave_map: bool
 ) -> None:
-    """Fill in trip, fare and pay of a new job. Raise InvalidField if zones, tariffs or the schedule forbid it."""
+    """Fill in a new job's trip, fare and pay. Raise InvalidField if it violates a zone, tariff or scheduling rule."""
     policy = state.policy
     fill_order(job, spec)
     if spec.kind == types_pb.JOB_KIND_DELIVERY:
@@ -399,7 +399,7 @@ def _check_and_price(
 def _build_pricing_problem(
     state: MarketState, job: job_pb.Job, surge_percent: int, surcharges: Surcharges, now_us: int
 ) -> PricingProblem:
-    """Return a new job as a pricing plug-in sees it."""
+    """Build the pricing plugin's input for a new job."""
     places = tuple(get_route_points(job))
     fare_rates, pay_rates = state.get_job_rules(job).rates[job.kind]
     cell = cell_at(*places[FIRST], state.policy.surge.resolution)

@@ -49,25 +49,25 @@ from matching.problem import MISSING, Problem, Solver
 from matching.solve.assignment import Assignment
 from matching.solve.matchers import MatchingProblem, to_assignment
 
-# The weight of an untrusted job (see ``find_untrusted_jobs``). Even a full bundle weighs less than one other job.
+# Relative weight of an untrusted job (see ``find_untrusted_jobs``). Even a full bundle weighs less than one normal job.
 UNTRUSTED_SHARE = 0.2
-# Untrusted jobs age this many times more slowly, so that they never catch up.
+# Untrusted jobs age this many times more slowly, so that they never catch up with other jobs.
 UNTRUSTED_SLOWDOWN = 100
 
 
 def open_round(
     state: MarketState, positions: PositionDelta, now_us: int, quarantined: QuarantinedItems = NO_QUARANTINE
 ) -> Round | None:
-    """Turn the open jobs and the available couriers into a matching problem.
+    """Build a matching problem from the open jobs and available couriers.
 
     Args:
         state: The market's state.
-        positions: The live positions that differ from those on the log.
+        positions: The live positions that differ from the logged ones.
         now_us: The market time, in microseconds.
-        quarantined: The jobs and couriers to leave out.
+        quarantined: The jobs and couriers to exclude.
 
     Returns:
-        The round to solve, or None if no job waits or no courier is available.
+        The round to solve, or None if there are no waiting jobs or no available couriers.
     """
     waiting_jobs = {job_id: row for job_id, row in state.queue.items() if job_id not in quarantined.jobs}
     booked_jobs = list_bookings(state, now_us, quarantined.jobs)
@@ -115,17 +115,17 @@ def open_round(
 
 
 def _find_expiring_jobs(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> Ints:
-    """Return the indices of the jobs that expire within the time for two more rounds and their answers."""
+    """Return the indices of the jobs that will expire within two more rounds, allowing time to answer each offer."""
     soon_us = now_us + 2 * (state.parameters.batch_window_us + duration_us(state.policy.offers.time_to_answer))
     job_ids = {job_id for _, kind, job_id in state.due_by(soon_us, lenient=True) if kind is Due.WAIT}
     return np.flatnonzero([job_id in job_ids for job_id in queue])
 
 
 def _deprioritise_untrusted_jobs(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> dict[str, QueuedJob]:
-    """Return the rows of a round, in which untrusted jobs are younger than all others if several clients compete.
+    """Return the queue with untrusted jobs made to look newer than all others, if several clients are competing.
 
-    Their age becomes so negative that leaving one unmatched has only UNTRUSTED_SHARE of the usual cost. They keep their
-    order, and still get the couriers whom no other job needs.
+    They are given a negative age, chosen so that leaving one unmatched costs only UNTRUSTED_SHARE of the usual penalty.
+    They keep their relative order, and can still be matched to couriers that no other job needs.
     """
     untrusted_ids = find_deprioritised_jobs(state, queue, now_us)
     if not untrusted_ids:
@@ -145,7 +145,7 @@ def _deprioritise_untrusted_jobs(state: MarketState, queue: dict[str, QueuedJob]
 
 
 def narrow_stale(state: MarketState, now_us: int, quarantined: QuarantinedItems) -> QuarantinedItems:
-    """Return the quarantined items, with only those stale couriers who would otherwise take part in the round."""
+    """Return ``quarantined`` with its stale couriers narrowed to those who would otherwise take part in the round."""
     if not quarantined.stale:
         return quarantined
 
@@ -154,10 +154,10 @@ def narrow_stale(state: MarketState, now_us: int, quarantined: QuarantinedItems)
 
 
 def solve_with_plugin(matcher: Plugin, problem: Problem, round_name: str) -> Assignment:
-    """Return the assignment that a plug-in chooses. It is not called if no pair is eligible.
+    """Solve a round with a matcher plugin. The plugin is not called if there are no eligible pairs.
 
     Raises:
-        PluginError: The plug-in fails, or its result is not valid.
+        PluginError: The plugin failed or returned an invalid result.
     """
     matching_problem = MatchingProblem(problem)
     if not len(matching_problem.candidates):
@@ -175,17 +175,17 @@ def settle_round(
     drafts: Drafts,
     unfillable: Collection[int] = (),
 ) -> None:
-    """Draft the event of a round with its proposals, and its offers. An offer of pinned jobs is accepted at once.
+    """Draft a solved round's RoundSettled event, proposals and offers. Offers of pinned jobs are accepted immediately.
 
-    Stale pairs, whose job or courier has changed since the round was opened, are counted and left out.
+    Stale pairs, whose job or courier has changed since the round opened, are counted and skipped.
 
     Args:
-        state: The market's state, which may have changed since the round was opened.
+        state: The market's state, which may have changed since the round opened.
         round_: The result of ``open_round``.
         assignment: The solver's result for that round.
         now_us: The market time, in microseconds.
-        drafts: Receives the events.
-        unfillable: The edges whose offers cannot be made. They are counted and left out too.
+        drafts: Collects the drafted events.
+        unfillable: The edges whose offers could not be built. These are also counted and skipped.
     """
     edges = [edge for edge in get_chosen_edges(assignment) if edge not in unfillable]
     possible_edges = [edge for edge in edges if is_still_possible(state, round_, assignment, edge)]
@@ -193,12 +193,12 @@ def settle_round(
     stale_pairs = sum(len(assignment.candidates.members(edge)) for edge in stale_edges)
     event = drafts.add(round_settled=_build_round_event(state, round_, assignment, stale_pairs, len(unfillable)))
 
-    # When a failed round is repeated without its failing edges, skip waves: their offers could fail again.
+    # Skip waves when retrying a round without its failing edges, because their offers could fail too.
     waves = {} if unfillable else choose_waves(state, round_, assignment, possible_edges)
     proposes = state.policy.employment.propose
 
     for edge in possible_edges:
-        # An offer has only pinned jobs, or none.
+        # An offer never mixes pinned and unpinned jobs, so checking the first job is enough.
         if state.reserved and is_reserved(state.jobs[round_.job_ids[assignment.candidates.jobs.item(edge, 0)]]):
             _begin_pinned_jobs(state, round_, assignment, edge, event.sequence, drafts)
             continue
@@ -209,7 +209,7 @@ def settle_round(
             event.round_settled.proposals.append(to_proposal(offer, state))
             continue
 
-        # The offers are filled in place: copying them would be the slowest part of this function.
+        # Build the offers directly inside their events, because copying them would dominate this function's run time.
         wave = [edge, *waves.get(edge, ())]
         offer_events = [drafts.add() for _ in wave]
         for offer_event, wave_edge in zip(offer_events, wave, strict=True):
@@ -217,7 +217,7 @@ def settle_round(
             offer.offer_id = drafts.new_id("offer", offer_event)
             fill_offer(offer, state, round_, assignment, wave_edge, round_sequence=event.sequence, now_us=now_us)
 
-        # Only the first offer of a wave names the couriers who got none.
+        # Only the first offer in a wave lists the couriers who were passed over.
         reason = offer_events[0].offer_made.offer.reason
         fill_alternatives(reason, state, round_, assignment, wave)
         if reason.alternatives:
@@ -230,7 +230,7 @@ def settle_round(
 def _begin_pinned_jobs(
     state: MarketState, round_: Round, assignment: Assignment, edge: int, round_sequence: int, drafts: Drafts
 ) -> None:
-    """Draft the offer of the pinned jobs of an edge, and its acceptance: their courier has agreed already."""
+    """Draft an offer for an edge's pinned jobs and accept it immediately, since the courier has already agreed."""
     job_ids = [round_.job_ids[job] for job in assignment.candidates.members(edge)]
     for job_id in job_ids:
         drafts.add(job_queued=events_pb.JobQueued(job_id=job_id))
@@ -244,13 +244,13 @@ def _begin_pinned_jobs(
 
 
 def _is_hourly(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> bool:
-    """Return whether the courier of an edge is paid by the hour."""
+    """Return whether an edge's courier is paid by the hour."""
     number = round_.numbers[assignment.candidates.courier.item(edge)]
     return bool(state.columns.is_hourly[number])
 
 
 def build_pickup_queries(state: MarketState, round_: Round, assignment: Assignment) -> list[RouteQuery]:
-    """Return the router queries for the legs to the pickups that a solved round would offer."""
+    """Return the router queries for the pickup legs of the offers that a solved round would make."""
     possible_edges = [
         edge for edge in get_chosen_edges(assignment) if is_still_possible(state, round_, assignment, edge)
     ]
@@ -261,17 +261,17 @@ def build_pickup_queries(state: MarketState, round_: Round, assignment: Assignme
 
 
 def get_chosen_edges(assignment: Assignment) -> list[int]:
-    """Return the chosen edges that become offers, in the order of their first jobs."""
+    """Return the chosen edges that will become offers in this round, ordered by their first job."""
     edges = assignment.edge[assignment.matched & ~assignment.held].tolist()
-    return list(dict.fromkeys(edges))  # the jobs of a bundle share one edge
+    return list(dict.fromkeys(edges))  # deduplicate, since bundled jobs share an edge
 
 
 def choose_waves(
     state: MarketState, round_: Round, assignment: Assignment, possible_edges: list[int]
 ) -> dict[int, list[int]]:
-    """Map each chosen edge to the edges of the other couriers in its wave, who are offered the same job.
+    """Map each chosen edge to the other edges in its wave, whose couriers are offered the same job simultaneously.
 
-    Bundles, and jobs for a courier who already has jobs, get no wave. Couriers paid by the hour are in none.
+    Waves are not used for bundles or when the chosen courier already has jobs, and never include hourly couriers.
     """
     offers = state.policy.offers
     candidates = assignment.candidates
@@ -295,7 +295,7 @@ def choose_waves(
 
 
 def is_still_possible(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> bool:
-    """Return whether the jobs and the courier of an edge have not changed since the round was opened."""
+    """Return whether an edge is still valid, meaning that its jobs and courier are unchanged since the round opened."""
     if state.sequence == round_.state_sequence:
         return True
 
@@ -314,7 +314,7 @@ def is_still_possible(state: MarketState, round_: Round, assignment: Assignment,
     if has_basis_changed(state, courier_record, round_.state_sequence, round_.policy_version):
         return False
     if state.columns.online_us[number] != round_.online_us[courier]:
-        return False  # another shift can have another vehicle
+        return False  # the courier has started a new shift, possibly with a different vehicle
 
     if courier not in round_.plans:
         return bool(state.columns.available[number])
@@ -322,13 +322,13 @@ def is_still_possible(state: MarketState, round_: Round, assignment: Assignment,
 
 
 def get_chosen_couriers(round_: Round, assignment: Assignment) -> tuple[list[int], dict[str, int]]:
-    """Return the couriers that a round has chosen, by their numbers.
+    """Return the numbers of the couriers chosen in a round, both for immediate offers and for planned jobs.
 
-    A job is planned if the round has chosen its courier, but the offer can wait.
+    A job is planned if its courier has been chosen but the offer is deferred.
 
     Returns:
-        For each job of the round, the courier who gets an offer, or 0. Then the courier of each planned urgent job,
-        by job id.
+        A list with the number of the courier who is offered each job (0 if none), and a dict that maps each planned
+        urgent job's ID to its courier's number.
     """
     is_offered = assignment.matched & ~assignment.held
     assigned_numbers = np.where(is_offered, round_.numbers[assignment.courier], 0)
@@ -343,14 +343,14 @@ def get_chosen_couriers(round_: Round, assignment: Assignment) -> tuple[list[int
 def _build_round_event(
     state: MarketState, round_: Round, assignment: Assignment, stale_pairs: int, unfilled: int
 ) -> events_pb.RoundSettled:
-    """Return the record of a round, from which its decision can be computed again."""
+    """Build the RoundSettled event, which records enough to reproduce the round's decision."""
     columns = state.columns
     positions = round_.positions
     assigned_numbers, planned_numbers = get_chosen_couriers(round_, assignment)
     offered_edges = assignment.edge[assignment.matched & ~assignment.held].tolist()
     stale_numbers = sorted(round_.quarantined.stale)
 
-    # How many couriers each filter removed from the jobs that got nobody.
+    # Count how many couriers each filter excluded from the unmatched jobs.
     is_unmatched = (assignment.edge == MISSING) & (assignment.planned == MISSING)
     if round_.booked:
         is_unmatched[len(round_.problem.jobs) :] = False
@@ -395,7 +395,7 @@ def _build_round_event(
 
 
 def find_jobs_without_candidates(round_: Round, assignment: Assignment) -> list[str]:
-    """Return the ids of the jobs without an eligible courier in reach."""
+    """Return the IDs of the jobs that have no eligible courier within reach."""
     candidates = assignment.candidates
     no_candidate = np.ones(len(round_.job_ids), bool)
     no_candidate[candidates.jobs[candidates.jobs != MISSING]] = False

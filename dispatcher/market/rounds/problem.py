@@ -39,11 +39,11 @@ from matching.problem import (
     Solver,
 )
 
-# The reach of a job that has waited long, as a multiple of the policy's max_reach.
+# The widest reach for a job that has been waiting a long time, as a multiple of the policy's max_reach.
 MAX_REACH_FACTOR = 4
-# With more available couriers than this for each waiting job, a long pickup deprives nobody, however busy the fleet is.
+# Above this many available couriers per waiting job, long pickups cannot starve other jobs, however busy the fleet is.
 AMPLE_COURIERS_PER_JOB = 4
-# A job gets its full reach back this long before it expires.
+# A job's full reach is restored this long before it expires.
 LAST_CHANCE_US = 120 * SECOND
 
 _SOLVERS = require_exhaustive(
@@ -68,7 +68,7 @@ _INSERTIONS = require_exhaustive(
 
 
 class BookedWork(NamedTuple):
-    """What the indices of ``Bookings.problem`` stand for: jobs, couriers, and the job id and stop id of each node."""
+    """Maps the indices in ``Bookings.problem`` to job IDs, courier numbers and each node's (job ID, stop ID)."""
 
     job_ids: tuple[str, ...]
     numbers: Ints
@@ -77,21 +77,21 @@ class BookedWork(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Round:
-    """A matching problem, with all that maps its solution back to the market.
+    """A matching problem, plus the data needed to map its solution back to the market.
 
     Attributes:
-        problem: The problem for the solver, which knows jobs and couriers by their indices.
-        job_ids: The id of each job. The booked jobs follow the urgent ones.
-        numbers: The number of each courier, shape (n,).
-        plans: By courier index, the stops that the courier had accepted when the round was opened. Couriers without a
-            plan are missing.
-        positions: The live positions that the round uses.
-        as_of_us: The market time at which the round was opened.
-        state_sequence: The last event that the market had applied then.
-        policy_version: The version of the policy then.
-        online_us: When each courier's shift began, shape (n,).
-        quarantined: The jobs and couriers that were left out.
-        booked: The booked work, if the round has any.
+        problem: The solver's input, which refers to jobs and couriers by index.
+        job_ids: Each job's ID, with urgent jobs first and booked jobs after them.
+        numbers: Each courier's number, shape (n,).
+        plans: The stops that each courier had accepted when the round opened, by courier index. Couriers without a
+            plan are omitted.
+        positions: The live positions used in the round.
+        as_of_us: The market time at which the round opened.
+        state_sequence: The sequence number of the last event applied at that time.
+        policy_version: The policy version in effect at that time.
+        online_us: When each courier's shift started, shape (n,).
+        quarantined: The jobs and couriers excluded from the round.
+        booked: The index mapping for the round's booked jobs, if it has any.
     """
 
     problem: Problem
@@ -108,7 +108,7 @@ class Round:
 
     @property
     def name(self) -> str:
-        """The name of the round in error messages: its time, and the event after which it was opened."""
+        """A label for error messages, giving the round's time and the last event before it opened."""
         time = datetime.fromtimestamp(self.as_of_us // SECOND, UTC)
         return f"the round at {time:%Y-%m-%d %H:%M:%S} UTC (after event {self.state_sequence})"
 
@@ -116,13 +116,13 @@ class Round:
 def select_couriers(
     state: MarketState, now_us: int, quarantined: QuarantinedItems = NO_QUARANTINE
 ) -> tuple[Ints, Bools]:
-    """Select the couriers of a round.
+    """Select the couriers to include in a round.
 
-    A round includes free couriers, couriers with jobs if the policy allows sharing, and couriers who will be free
-    within the policy's horizon, who get no offer yet.
+    These are the free couriers, busy couriers who can take more jobs if the policy allows sharing, and couriers who
+    will become free within the policy's horizon. Offers to the last group are deferred.
 
     Returns:
-        The numbers of the couriers, ascending, and whether each has jobs and can take more. Both have shape (n,).
+        The courier numbers in ascending order, and a mask of the busy couriers who can take more jobs, both shape (n,).
     """
     columns = state.columns
     matching = state.policy.matching
@@ -162,15 +162,15 @@ def build_problem(
     now_us: int,
     queue: dict[str, QueuedJob] | None = None,
 ) -> Problem:
-    """Return the matching problem of a round.
+    """Build the matching problem for a round.
 
     Args:
         state: The market's state.
-        numbers: The numbers of the couriers, ascending, shape (n,).
-        sharing: Whether each courier has jobs and can take more, shape (n,).
-        positions: The live positions that differ from those on the log.
+        numbers: The courier numbers in ascending order, shape (n,).
+        sharing: A mask of the busy couriers who can take more jobs, shape (n,).
+        positions: The live positions that differ from the logged ones.
         now_us: The market time, in microseconds.
-        queue: The rows of the jobs, by id. By default, the market's open jobs.
+        queue: The jobs to match, by ID. Defaults to the market's queue.
     """
     if queue is None:
         queue = state.queue
@@ -195,13 +195,13 @@ def build_problem(
 def compute_reach_fraction(
     state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, now_us: int
 ) -> Floats | float:
-    """Return ``Problem.reach_fraction`` under the policy's adaptive reach.
+    """Compute ``Problem.reach_fraction``, which shrinks reach when couriers are scarce if adaptive reach is enabled.
 
     Args:
         state: The market's state.
-        queue: The rows of the jobs, by id.
-        numbers: All couriers in the round, who count as available, shape (n,). The rest of the fleet consists of the
-            other couriers with jobs or offers.
+        queue: The jobs to match, by ID.
+        numbers: The couriers in the round, shape (n,), all of whom count as available. The fleet consists of these
+            plus any other couriers with a job or an open offer.
         now_us: The market time, in microseconds.
     """
     if not state.policy.matching.HasField("adaptive_reach"):
@@ -229,10 +229,10 @@ def compute_reach_fraction(
 
 
 def delay_overdue_couriers(problem: Problem, state: MarketState, numbers: Ints, now_us: int) -> Problem:
-    """Return the problem with the start of each overdue courier delayed by the time that they are overdue.
+    """Return the problem with each overdue courier's start time pushed back by the time they are overdue.
 
-    Otherwise a courier who makes no progress would seem nearly done in every round. Only the present stop counts, so
-    the delay ends with the next reported step. Checks of plans that a person asks for do not add it.
+    Otherwise, a courier who is stuck would look almost finished in every round. Only the current stop counts, so the
+    delay resets at the next reported step. It is not applied when checking a plan at a person's request.
     """
     matching = state.policy.matching
     if not matching.HasField("overdue_after"):
@@ -252,7 +252,7 @@ def delay_overdue_couriers(problem: Problem, state: MarketState, numbers: Ints, 
 
 @lru_cache(maxsize=256)
 def _parse_rules(serialised: bytes, is_time_paid: bool) -> Mapping[str, Any]:
-    """Return the fields of a problem that follow from the policy alone. They are the same in every round."""
+    """Return the problem fields that depend only on the policy, and can therefore be cached across rounds."""
     matching = policy_pb.MatchingPolicy.FromString(serialised)
 
     return {
@@ -268,7 +268,7 @@ def _parse_rules(serialised: bytes, is_time_paid: bool) -> Mapping[str, Any]:
         ),
         "keep_promises": matching.promise.keep,
         "tour_slack": matching.tour_slack,
-        # The rest of the limit is a margin for busy machines and for the transfer between processes.
+        # Leave a margin for busy machines and for transferring data between processes.
         "budget_s": 0.75 * duration_us(matching.solve_limit) / SECOND,
     }
 
@@ -285,7 +285,7 @@ def _build_sharing(policy: policy_pb.SharingPolicy) -> Sharing:
 
 
 def _find_truncated_jobs(state: MarketState, queue: dict[str, QueuedJob]) -> Ints:
-    """Return the indices of the jobs that the last round had no time for, in order. This round begins with them."""
+    """Return the indices of the jobs that the last round ran out of time for, in order. They go first this time."""
     if not state.planning.truncated:
         return np.zeros(0, np.int64)
 
@@ -294,7 +294,7 @@ def _find_truncated_jobs(state: MarketState, queue: dict[str, QueuedJob]) -> Int
 
 
 def _find_planned_couriers(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints) -> Ints | None:
-    """Return the index of each job's courier in the last round's plan, or MISSING, shape (jobs,); None without one."""
+    """Return each job's courier index in the last round's plan (or MISSING), shape (jobs,). None if it had no plan."""
     if not state.planning.planned:
         return None
 

@@ -29,19 +29,19 @@ from services.edge.serve import CallMetrics, ContractMethod, MethodMetrics, Serv
 Context = grpc.aio.ServicerContext[Any, Any]
 Handler: TypeAlias = "grpc.RpcMethodHandler[Any, Any]"
 
-# Each method keeps at most this many handlers for calls without a valid token, to use them again.
+# How many handlers each method caches for rejecting unauthenticated requests.
 MAX_CACHED_HANDLERS = 32
-# The statuses of calls that exceed the server's capacity: one for each retry delay.
+# The statuses returned when the server is overloaded, one per retry delay.
 OVERLOADED = tuple(errors.to_status(error) for error in itertools.islice(cycle_overload_errors(), len(RETRY_DELAYS_S)))
 
 
 class ServiceHandler(grpc.aio.ServerInterceptor):
-    """All methods of the contract. It is an interceptor, because a handler cannot wait while a token is checked.
+    """Routes every API method. This is an interceptor because gRPC's handler lookup cannot await token verification.
 
     Args:
-        worker: Carries out the calls that are admitted.
-        admission: Authenticates, limits and validates each call.
-        metrics: Records the status and the duration of each call.
+        worker: Executes the admitted requests.
+        admission: Authenticates, rate-limits and validates each request.
+        metrics: Records each RPC's status and duration.
     """
 
     def __init__(self, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics) -> None:
@@ -57,7 +57,7 @@ class ServiceHandler(grpc.aio.ServerInterceptor):
         continuation: Callable[[grpc.HandlerCallDetails], Awaitable[Handler | None]],
         handler_call_details: grpc.HandlerCallDetails,
     ) -> Handler | None:
-        """Return the handler that serves or refuses a call. The request has not been read yet."""
+        """Return a handler that either serves or rejects the RPC, without reading the request body."""
         endpoint = self._endpoints.get(handler_call_details.method)
         if endpoint is None:  # health, reflection, or an unknown method
             return await continuation(handler_call_details)
@@ -75,7 +75,7 @@ class ServiceHandler(grpc.aio.ServerInterceptor):
 
 
 class _Endpoint:
-    """Serves one method of the contract over gRPC."""
+    """Serves one API method over gRPC."""
 
     def __init__(self, method: Method, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics) -> None:
         self.method = method
@@ -86,7 +86,7 @@ class _Endpoint:
         self._metrics = metrics.for_method(method)
         self.refusals = _UnreadRefusals(self._metrics, self._limits.slow_refusals)
 
-        # gRPC passes requests and responses as bytes: admission decodes a request, and the worker encodes a response.
+        # The handlers deal in raw bytes, because admission control decodes requests and the worker encodes responses.
         self._handler_factory: Callable[..., Handler]
         self._serve: Callable[..., Any]
         if method.descriptor.client_streaming:
@@ -100,7 +100,7 @@ class _Endpoint:
             self._serve = self._serve_unary
 
     def build_handler(self, caller: Caller, origin: Origin) -> Handler:
-        """Return the handler of one call."""
+        """Return a handler for a single RPC, bound to its caller and origin."""
         return self._handler_factory(partial(self._serve, caller, origin))
 
     async def _serve_unary(self, caller: Caller, origin: Origin, data: bytes, context: Context) -> bytes:
@@ -129,7 +129,7 @@ class _Endpoint:
 
 
 class _ErrorBoundary:
-    """Turns a call's error into its status. It is a class because a generator-based context manager is slower."""
+    """Converts exceptions to gRPC statuses. Written as a class because ``asynccontextmanager`` is slower."""
 
     __slots__ = ("_call", "_context")
 
@@ -147,13 +147,13 @@ class _ErrorBoundary:
             if isinstance(error, Exception) and not isinstance(error, grpc.aio.BaseError):
                 status = await self._call.to_status(error)
                 await errors.abort(self._context, status)
-            # Any other error means that the call has already ended, or that its client has disconnected.
+            # Any other error means that the RPC has already finished or the client has disconnected.
         finally:
             self._call.record_end(self._context.code())
 
 
 class _UnreadRefusals:
-    """Returns handlers that refuse calls of one method without reading their requests."""
+    """Provides handlers that reject a method's RPCs without reading the request body."""
 
     def __init__(self, metrics: MethodMetrics, slow_refusals: SlowRefusals) -> None:
         self._metrics = metrics
@@ -162,7 +162,7 @@ class _UnreadRefusals:
         self._handlers_by_message: dict[str, Handler] = {}
 
     def get_unauthenticated_handler(self, error: DispatchError | errors.FailedCall) -> Handler:
-        """Return the handler for a call without a valid token. Handlers are reused for equal messages."""
+        """Return a handler that rejects an unauthenticated request. Handlers are cached by error message."""
         message = str(error)
         if message in self._handlers_by_message:
             return self._handlers_by_message[message]
@@ -173,11 +173,11 @@ class _UnreadRefusals:
         return handler
 
     def get_overload_handler(self) -> Handler:
-        """Return the handler for a call beyond the capacity of the server."""
+        """Return a handler that rejects a request because the server is overloaded."""
         return next(self._overload_handlers)
 
     def _build_handler(self, status: status_pb2.Status, pause: Callable[[], Awaitable[None]] | None = None) -> Handler:
-        """Return a handler that ends calls with a status. It is a streaming handler, so gRPC reads no request."""
+        """Return a handler that fails with ``status``. It is a streaming handler, so gRPC does not read the body."""
         code = errors.CODES_BY_NUMBER[status.code]
         trailing_metadata = ((errors.DETAILS_KEY, status.SerializeToString()),)
 

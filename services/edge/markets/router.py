@@ -23,51 +23,51 @@ from services.edge.markets.choice import choose_market, get_allowed_markets, req
 from services.edge.markets.metrics import RoutingMetrics
 from services.edge.markets.resumed_connection import ResumedConnection
 
-# A call stops waiting for a worker this many wall seconds before the caller's deadline, or halfway to it.
+# Stop waiting for a worker this many wall-clock seconds before the caller's deadline (halfway, for short deadlines).
 MARGIN_S = 0.2
-# Wall seconds until the next attempt, unless a worker announces the market earlier. Doubled after each failure, because
-# thousands of calls can wait for a market.
+# Retry delay in wall-clock seconds, cut short if a worker announces the market. It doubles after each failure, because
+# thousands of requests may be waiting for the same market.
 FIRST_RETRY_S = 0.05
 MAX_RETRY_S = 0.5
-# The most calls that may wait for the worker of one market. They do not count towards the limit of calls in progress.
+# Maximum number of requests waiting for one market's worker. These do not count towards the concurrency limit.
 MAX_WAITING_CALLS = 1_000
-# How many streams of one market are resumed at once after a failover, so that orders do not queue behind all of them.
+# Streams resumed concurrently per market after a failover. The cap keeps new orders from queueing behind all of them.
 MAX_RESUMING = 32
 
 
 class Router:
-    """Sends calls again while their market moves to another worker. Workers carry out a repeated request once."""
+    """Routes requests to workers, retrying during a failover. Retries are safe because workers deduplicate requests."""
 
     def __init__(self, bus: Bus) -> None:
         self._bus = bus
-        # Calls with one response that wait for a worker, by market.
+        # The number of unary requests waiting for a worker, by market.
         self._waiting_calls: Counter[str] = Counter()
         self._resuming = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(MAX_RESUMING))
         self.metrics = RoutingMetrics(self.get_availability)
 
     async def respond(self, call: Call[Any]) -> bytes:
-        """Pass a call with one response to its market, and return the encoded response.
+        """Forward a unary request to its market and return the encoded response.
 
-        If the market has no worker now, wait for the next one. Errors of the worker pass through.
+        If the market currently has no worker, wait for one to take over. Errors raised by the worker are propagated.
 
         Raises:
-            NotAllowed: The caller's token is not valid in the market.
-            NotFound: The call names an unknown market.
-            InvalidField: The call does not say which market it means.
-            NotServed: No worker took over in time, or too many calls wait for one.
+            NotAllowed: The caller's token is not valid for the market.
+            NotFound: The requested market does not exist.
+            InvalidField: The request does not specify a market, and none can be inferred.
+            NotServed: No worker took over in time, or too many requests are already waiting.
         """
         call.max_wait_s = _compute_max_wait_s(call)
         return await self._request(call, self._route)
 
     async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        """Carry out a call with a stream of responses.
+        """Forward a server-streaming request to its market and yield the encoded responses.
 
-        If the worker is lost, a stream that begins with the present state continues with the next worker. Any other
-        stream is retried only until its first response; after that, it ends with NotServed.
+        If the worker is lost, a stream that starts by sending the current state resumes on the next worker. Other
+        streams are retried only until their first response arrives; after that, they fail with NotServed.
         """
         market_id = ""
         last_response = None
-        lost_s: float | None = monotonic()  # when the last worker was lost, until the next response
+        lost_s: float | None = monotonic()  # when the current wait for a worker started; None once it responds
         retry_s = FIRST_RETRY_S
 
         while True:
@@ -78,7 +78,7 @@ class Router:
                         response = await anext(responses, None)
 
                     while response is not None:
-                        if response != last_response:  # the next worker begins with the present state
+                        if response != last_response:  # a new worker starts by resending the current state
                             yield response
                         last_response = response
                         lost_s = None
@@ -96,15 +96,15 @@ class Router:
             retry_s = min(2 * retry_s, MAX_RETRY_S)
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> ResumedConnection:
-        """Open a courier's stream, which continues when the market moves to another worker.
+        """Open a courier's stream, which resumes automatically if the market moves to another worker.
 
-        Raises NotServed while the market is not known. The app then connects again.
+        Raise NotServed if this edge has not discovered the market yet, so that the app reconnects.
         """
         market_id = self._route(call)
         return ResumedConnection(self._bus, market_id, call, outbox, self._resuming[market_id])
 
     def market_ids(self, viewer: Caller | None = None) -> list[str]:
-        """Return the ids of the markets that a viewer may see, sorted; all without a viewer. Raises NotAllowed."""
+        """Return the sorted IDs of all markets, or only those that ``viewer`` can access. May raise NotAllowed."""
         markets = self._bus.directory.markets
         if viewer and markets:
             return sorted(get_allowed_markets(viewer, markets))
@@ -112,25 +112,25 @@ class Router:
 
     @property
     def processes(self) -> Sequence[bus_pb.Presence]:
-        """Return the processes of the cluster; empty for a standalone server."""
+        """Return the cluster's processes, or an empty sequence on a standalone server."""
         return self._bus.processes
 
     @property
     def ready(self) -> bool:
-        """Return whether any market accepts calls."""
+        """Return whether at least one market is accepting requests."""
         return any(self.get_availability().values())
 
     def get_availability(self) -> Mapping[str, bool]:
-        """Return for each market whether it accepts calls now, as far as this edge knows."""
+        """Return whether each market is currently accepting requests, as seen from this edge."""
         return {market_id: self._bus.accepting(market_id) for market_id in self._bus.directory.markets}
 
     def choose_page_market(self, market_id: str, viewer: Caller | None) -> str:
-        """Return the market that a page shows: the named one, or the viewer's first if the name is empty.
+        """Return the market to show on a web page: ``market_id`` or, if that is empty, the viewer's first market.
 
         Raises:
-            NotAllowed: The viewer's token is not valid in the market.
-            NotFound: The market is unknown.
-            NotServed: This edge may not know the market yet.
+            NotAllowed: The viewer's token is not valid for the market.
+            NotFound: The market does not exist.
+            NotServed: This edge may not have discovered the market yet.
         """
         markets = self._bus.directory.markets
         if not markets:
@@ -143,11 +143,11 @@ class Router:
             raise self._to_routing_error(error, market_id, viewer) from None
 
     async def track(self, market_id: str, request: TrackingRequest, language: str) -> bytes:
-        """Return the encoded Tracking of a link. ``market_id``: from ``choose_page_market``. Raises NotFound."""
+        """Return a link's encoded Tracking, or raise NotFound. ``market_id`` comes from ``choose_page_market``."""
         return await self._bus.request(market_id, Call(TRACK, EDGE, request, language=language))
 
     def _to_routing_error(self, error: DispatchError, market_id: str, caller: Caller | None) -> DispatchError:
-        """Return ``error``, or NotServed (retryable) if this edge has just started and may not know the market."""
+        """Return ``error``, or a retryable NotServed if this edge is still starting up and discovering markets."""
         directory = self._bus.directory
         is_final = isinstance(error, NotAllowed) and caller is not None and caller.markets <= directory.markets.keys()
         if is_final or directory.settled:
@@ -157,7 +157,7 @@ class Router:
     async def ask_about_session(
         self, market_id: str, request: bus_pb.SessionRequest, caller: Caller
     ) -> bus_pb.SessionResponse:
-        """Ask a market about a token, and wait for a worker if needed. Raises KeyError for an unknown market."""
+        """Query a market about a token's session, waiting for a worker if needed. Unknown markets raise KeyError."""
 
         def route(_call: Call[Any]) -> str:
             if market_id in self._bus.directory.markets:
@@ -167,9 +167,9 @@ class Router:
         return bus_pb.SessionResponse.FromString(await self._request(Call(SESSION, caller, request), route))
 
     def _route(self, call: Call[Any]) -> str:
-        """Return the market of a call, and count the call.
+        """Choose the market for a request and count the request in the metrics.
 
-        While this edge may not know all markets yet, a failed choice raises NotServed.
+        While this edge is still discovering markets, routing failures raise NotServed so that they are retried.
         """
         try:
             market_id = choose_market(call, self._bus.directory.markets)
@@ -180,23 +180,23 @@ class Router:
         return market_id
 
     async def _wait_for_worker(self, market_id: str, call: Call[Any], timeout_s: float) -> None:
-        """Wait before the next attempt. Calls of other markets can use the call's slot meanwhile.
+        """Wait before retrying, and lend the request's concurrency slot to other markets in the meantime.
 
-        ``market_id``: empty while the market is not known.
+        ``market_id`` is empty if the request has not been routed yet.
         """
         slot_lent = nullcontext() if call.slot is None else call.slot.lend()
         async with slot_lent:
             await self._bus.wait_for_worker(market_id, timeout_s)
 
     async def _request(self, call: Call[Any], route: Callable[[Call[Any]], str]) -> bytes:
-        """Send a call to the market that ``route`` returns, again and again until a worker responds.
+        """Send a request to the market chosen by ``route``, retrying with backoff until a worker responds.
 
-        Raises NotServed once it is too late to begin the call, and at once if too many calls wait for the same market.
+        Raise NotServed when time runs out, or immediately if too many requests are already waiting for that market.
         """
         market_id = ""
         sent = False
         retry_s = FIRST_RETRY_S
-        # A deadline that seems to have passed, as after a jump of the system's clock, still allows one attempt.
+        # Always make one attempt, even if the deadline appears to have passed (after a system clock jump, for example).
         until_s = call.arrived_s + MAX_WAIT_S
 
         while monotonic() < until_s:
@@ -225,11 +225,11 @@ class Router:
 
 
 def _compute_max_wait_s(call: Call[Any]) -> float:
-    """Return the wall seconds for which a call may wait for a worker, so that it ends before the caller's deadline."""
+    """Return how many wall-clock seconds a request can wait for a worker and still finish before its deadline."""
     left_s = call.seconds_left
     if left_s is None:
         return MAX_WAIT_S
 
     if METHOD_TABLE[call.method].serving.bulkhead:
-        left_s = time_limit_s(left_s)  # the edge itself ends these calls earlier
+        left_s = time_limit_s(left_s)  # the edge times these requests out early
     return min(max(left_s - MARGIN_S, left_s / 2), MAX_WAIT_S)

@@ -29,18 +29,18 @@ from services.worker.dispatch.solver_processes import SOLVER_ERRORS, SolverProce
 
 log = logging.getLogger(__name__)
 
-# A simulation waits for a slow solver: otherwise a busy machine would match its rounds greedily.
-# The policy's limit still sets how much work a round may do.
+# Simulations give the solver more time, since a busy machine would otherwise fall back to greedy matching.
+# The policy's limit still determines each round's work budget.
 SIMULATED_SOLVE_LIMIT_S = 60.0
 
-# The largest number of rounds in one batch window, if items fail in each of them.
+# Maximum number of rounds per batch window, reached only if every round finds more failing items.
 MAX_ROUNDS_PER_WINDOW = 6
-# Time limit of a search for failing items, in wall seconds. Items that it has not checked by then miss one round.
+# Wall-clock time limit for finding the items that cause a failure. Any items left unchecked miss one round.
 SEARCH_LIMIT_S = 5.0
-# A solved round asks the router for at most this many legs to pickups, because more would delay quotes. The other
-# offers show the estimated travel times that matching used.
+# Maximum number of pickup legs to fetch from the router per round, since more would delay quotes. The remaining offers
+# show the estimated travel times used for matching.
 MAX_PICKUP_QUERIES = 50
-# Wall seconds that a round waits for these legs.
+# How long a round waits for those legs, in wall-clock seconds.
 PICKUPS_LIMIT_S = 0.1
 
 
@@ -48,7 +48,7 @@ class Rounds:
     """Runs the matching rounds of one market.
 
     Attributes:
-        failed: The number of rounds that fell back to the result of an earlier stage or to the greedy solution.
+        failed: The number of rounds that fell back to an earlier stage's result or to the greedy solution.
     """
 
     def __init__(self, parts: DispatchParts, solver: SolverProcesses, metrics: ServiceMetrics) -> None:
@@ -61,11 +61,11 @@ class Rounds:
         self.failed = 0
 
     async def run_round(self) -> None:
-        """Run a round without the quarantined items. If more items fail, run another one without them.
+        """Run a round, excluding quarantined items. If other items fail, quarantine them too and retry.
 
         Raises:
             DispatchError: The market was reloaded during the round.
-            Exception: The round failed, and no item is the cause.
+            Exception: The round failed, and the failure could not be traced to a job or courier.
         """
         if self._quarantine.incidents:
             self._quarantine.keep_only(self._get_participants())
@@ -77,7 +77,7 @@ class Rounds:
                 failing = await self._match(left_out)
             except DispatchError:
                 raise
-            except Exception:  # a damaged job or courier can raise any exception
+            except Exception:  # a corrupt job or courier record can raise any exception
                 if searched:
                     raise
                 failing = await self._find_failing_items(left_out)
@@ -90,7 +90,7 @@ class Rounds:
             left_out = left_out.union(failing)
 
     async def _match(self, left_out: QuarantinedItems) -> QuarantinedItems:
-        """Open, solve and settle a round. Quarantine and return the items whose offers cannot be made."""
+        """Open, solve and settle a round. Quarantine and return any items whose offers could not be built."""
         memory = self._memory()
         opened_us = self._runtime.clock.now()
         round_ = memory.scheduler.open_round(memory.live_positions, opened_us, left_out)
@@ -130,7 +130,7 @@ class Rounds:
         return NO_QUARANTINE.union(*failing)
 
     async def _solve(self, round_: Round) -> Assignment:
-        """Solve the round in the solver processes. If they fail, solve it greedily in a thread."""
+        """Solve a round in a solver process, falling back to greedy matching in a thread if that fails."""
         matching = queries.policy(self._runtime.market).matching
         solver = self._solver
         limit_s = duration_us(matching.solve_limit) / SECOND
@@ -151,7 +151,7 @@ class Rounds:
             log.warning("the solver failed (%s): solving this round greedily", type(error).__name__)
             assignment = await asyncio.to_thread(fall_back, round_.problem, limit_s)
         except Exception as error:
-            # Keep the processes: they work, because they have returned an exception.
+            # The process returned an exception rather than crashing, so there is no need to restart it.
             log.warning("the solver failed: solving this round greedily: %s", redacted_traceback(error))
             assignment = await asyncio.to_thread(fall_back, round_.problem, limit_s)
             self.failed += 1
@@ -164,10 +164,10 @@ class Rounds:
             self._metrics.observe_stage(stage, seconds)
         return assignment
 
-    # --- items that fail
+    # --- Failure isolation
 
     async def _find_failing_items(self, left_out: QuarantinedItems) -> QuarantinedItems:
-        """Quarantine and return the items that make the round fail, ignoring the items in ``left_out``."""
+        """Find, quarantine and return the items that make the round fail, ignoring those in ``left_out``."""
         items = self._get_participants().without(left_out)
         search = Search(partial(self._attempt, items.union(left_out)), self._quarantine.incidents, SEARCH_LIMIT_S)
         await search.run_on_pairs(
@@ -176,7 +176,7 @@ class Rounds:
         return self._quarantine.add_from_search(search, "computing a round")
 
     async def _attempt(self, everything: QuarantinedItems, items: Sequence[QuarantinedItems]) -> None:
-        """Run a round with only these items, greedily and without changing the market."""
+        """Dry-run a greedy round with only ``items``, to see whether it raises an exception."""
         memory = self._memory()
         now = self._runtime.clock.now()
         left_out = everything.without(NO_QUARANTINE.union(*items))
@@ -185,7 +185,7 @@ class Rounds:
             return
 
         assignment = await asyncio.to_thread(fall_back, round_.problem)
-        # An offer that cannot be made is no failure here, because the real round quarantines its causes.
+        # Ignore offers that cannot be built, because the real round quarantines the items responsible.
         memory.scheduler.settle_round(round_, assignment, now, on_failure=lambda _causes, _error: None)
 
     def _get_participants(self) -> QuarantinedItems:
@@ -196,7 +196,7 @@ class Rounds:
         return QuarantinedItems(jobs=frozenset(job_ids), couriers=frozenset(courier_numbers))
 
     def _get_offer_items(self, events: Iterable[events_pb.Event]) -> QuarantinedItems:
-        """Return the jobs and couriers of the offers that the events make or withdraw."""
+        """Return the jobs and couriers involved in the offers that these events make or withdraw."""
         job_ids = set[str]()
         courier_ids = set[str]()
         for event in events:

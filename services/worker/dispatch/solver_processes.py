@@ -24,17 +24,17 @@ from services.runtime.process_pool import ProcessPool
 
 T = TypeVar("T")
 
-# The errors of a failed solver. The market continues after each of them.
+# Solver failures that the market can recover from.
 SOLVER_ERRORS = (BrokenExecutor, TimeoutError, SolverFailed)
 
-# Rounds in progress for each process. One waits for the process while another uses it.
+# Rounds in flight per process: one being solved and one waiting.
 ROUNDS_PER_PROCESS = 2
-# A process stops its search after this share of the time that is left, so that its best result arrives in time.
+# The search stops after this fraction of the time limit, so that its best result is returned in time.
 SAFETY_STOP = 0.8
-# Wall seconds after its time limit at which a call counts as hung. Until then the machine may only be slow, and the
-# start of a new process would slow it down further.
+# A call counts as hung once it is this many wall-clock seconds past its time limit. Before that, the machine may just
+# be slow, and starting a new process would make it slower still.
 HUNG_AFTER_S = 60.0
-# Wall seconds between two checks for late processes, while a round waits for a free one.
+# How often a round that is waiting for a free process checks for overdue ones, in wall-clock seconds.
 CHECK_EVERY_S = 0.05
 
 
@@ -44,54 +44,54 @@ class _Process:
     __slots__ = ("call", "due_s", "pool", "ready")
 
     def __init__(self, matchers: tuple[str, ...]) -> None:
-        """Start the process. ``ready`` returns the process id when the process is ready to solve."""
+        """Start the process. The ``ready`` future resolves to its PID once it has warmed up."""
         self.pool = ProcessPool()
         self.ready = self.pool.submit(_warm_up, matchers)
-        # The last call, and the monotonic time at which it is late. That time is infinite if no round's call runs.
+        # The latest call and its monotonic deadline, which is infinite unless a round is being solved.
         self.call: Future[Any] = self.ready
         self.due_s = math.inf
 
 
 class SolverProcesses:
-    """A pool of child processes that solves the rounds of all markets.
+    """A pool of solver processes shared by all markets.
 
     Each round goes to the next free process. A process that crashes or hangs is replaced without affecting other
-    rounds. One that is merely late finishes its call, but no round waits for it.
+    rounds. A process that merely overruns its time limit is left to finish, but no round waits for it.
 
     Args:
         count: The number of processes.
-        matchers: The plugins that may solve rounds, as "module:function". The processes import nothing else.
+        matchers: The allowed matcher plugins, as "module:function". No other plugins are imported.
     """
 
     def __init__(self, count: int = 1, matchers: tuple[str, ...] = ()) -> None:
         self._matchers = matchers
         self._count = count
 
-        # The processes that have started. Each becomes free when it is ready.
+        # The processes started so far. Each joins the free queue once it has warmed up.
         self._processes: list[_Process] = []
         self._free: SimpleQueue[_Process] = SimpleQueue()
-        # Threads that wait for the processes, one for each round in progress.
+        # One thread per round in flight, which blocks until its process returns.
         self._threads = ThreadPoolExecutor(ROUNDS_PER_PROCESS * count)
         self._lock = Lock()
 
     def submit(self, problem: Problem, limit_s: float) -> Future[Assignment]:
-        """Start to solve a round.
+        """Submit a round to the built-in solver.
 
         Args:
-            problem: The round.
-            limit_s: The time limit in seconds, without any wait for a process. On a slow machine, the round stops
-                before its work limit, with the best choice so far.
+            problem: The matching problem.
+            limit_s: The time limit in seconds, excluding any wait for a free process. On a slow machine, the solver
+                stops before using its whole work budget and returns the best solution so far.
 
         Returns:
-            A future of the assignment. If none arrives in time, the future fails with one of SOLVER_ERRORS.
+            A future for the assignment, which fails with one of SOLVER_ERRORS if there is no result in time.
         """
         self.warm_up()
         return self._threads.submit(self._solve, problem, limit_s)
 
     def submit_to(self, matcher: str, problem: Problem, round_name: str, limit_s: float) -> Future[Assignment]:
-        """Return a future of a plug-in's assignment. It fails with PluginError, also after ``limit_s`` seconds.
+        """Submit a round to a matcher plugin. The future raises PluginError if it fails or exceeds ``limit_s`` seconds.
 
-        Raises PluginError if the matcher is not allowed.
+        Raise PluginError immediately if the matcher is not on the allowlist.
         """
         if matcher not in self._matchers:
             raise PluginError(f"the matcher {matcher} of the policy is not among the server's --matchers")
@@ -101,9 +101,9 @@ class SolverProcesses:
         return self._threads.submit(self._solve_with_matcher, matcher, problem, round_name, limit_s)
 
     def warm_up(self, count: int | None = None) -> list[Future[int]]:
-        """Start the first ``count`` processes, by default all.
+        """Start the first ``count`` processes, or all of them by default, unless they are already running.
 
-        Each future returns the process id when that process is ready to solve. Rounds can run as soon as one is ready.
+        Each returned future resolves to a PID once that process is ready. Rounds can run as soon as any one is ready.
         """
         with self._lock:
             target_count = self._count if count is None else min(count, self._count)
@@ -116,7 +116,7 @@ class SolverProcesses:
         return ready
 
     def close(self) -> None:
-        """End the processes. Rounds in progress fail."""
+        """Shut down the processes, failing any rounds in progress."""
         with self._lock:
             processes = self._processes
             self._processes = []
@@ -125,7 +125,7 @@ class SolverProcesses:
         self._threads.shutdown(wait=False, cancel_futures=True)
         for process in processes:
             process.pool.shutdown()
-            # Wake the rounds that wait for a process. They fail, because this one has ended.
+            # Wake any rounds waiting for a process. They will fail, because this one has been shut down.
             for _ in range(ROUNDS_PER_PROCESS):
                 self._free.put(process)
 
@@ -142,7 +142,7 @@ class SolverProcesses:
             raise PluginError(f"the matcher {matcher} ended its process for {round_name}") from None
 
     def _start_call(self, limit_s: float, work: Callable[..., T], *arguments: object) -> Future[T]:
-        """Wait for a free process, and call a function in it. The process is free again when the call ends."""
+        """Wait for a free process and run ``work`` in it. The process is released when the call finishes."""
         process = self._take_process()
         try:
             future = process.pool.submit(work, *arguments)
@@ -156,7 +156,7 @@ class SolverProcesses:
         return future
 
     def _take_process(self) -> _Process:
-        """Replace the processes that hang, and wait for a free one. Raises TimeoutError if all are late."""
+        """Wait for a free process, replacing any that have hung. Raise TimeoutError if all of them are overdue."""
         while True:
             for process in tuple(self._processes):
                 if monotonic() > process.due_s + HUNG_AFTER_S:
@@ -168,7 +168,7 @@ class SolverProcesses:
                 raise TimeoutError
 
     def _on_call_done(self, process: _Process, last_call: Future[Any]) -> None:
-        """Mark the process as free after its last call, or replace the process if it has died."""
+        """Release a process when its call finishes, or replace it if it has died."""
         if not _has_returned(last_call):
             self._replace(process, last_call)
             return
@@ -179,7 +179,7 @@ class SolverProcesses:
                 self._free.put(process)
 
     def _replace(self, process: _Process, last_call: Future[Any]) -> None:
-        """Start another process instead of this one, unless its last call has returned by now."""
+        """Replace a process with a new one, unless its last call has returned in the meantime."""
         with self._lock:
             if process not in self._processes or _has_returned(last_call):
                 return
@@ -191,7 +191,7 @@ class SolverProcesses:
 
 
 def _has_returned(call: Future[Any]) -> bool:
-    """Return whether a call has returned, with a result or an error of its own."""
+    """Return whether a call finished with a result or an ordinary exception, rather than a crash or cancellation."""
     return call.done() and not call.cancelled() and not isinstance(call.exception(), BrokenExecutor)
 
 
@@ -200,16 +200,16 @@ def _run_matcher(matcher: str, problem: Problem, round_name: str) -> Assignment:
 
 
 def _load_matcher(matcher: str) -> Callable[[Problem, str], Assignment]:
-    # The market's modules take long to import, and a process without matchers needs none of them.
+    # Import lazily: the market modules are slow to load, and only processes with matcher plugins need them.
     from dispatcher.market.rounds.decide import solve_with_plugin
 
     return partial(solve_with_plugin, Plugin.load("matcher", matcher))
 
 
 def _warm_up(matchers: tuple[str, ...]) -> int:
-    """Import the solver and the matchers, so that the first round does not wait for them. Return the process id."""
+    """Preload the solver and matcher plugins so that they do not delay the first round, and return the PID."""
     load_solver()
-    # SciPy imports its submodules on their first use, so that the server starts without them.
+    # SciPy loads its submodules lazily. That keeps server startup fast, but would slow down the first round.
     import_module("scipy.sparse.csgraph")
     import_module("scipy.spatial")
     for matcher in matchers:

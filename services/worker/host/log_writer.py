@@ -14,22 +14,22 @@ from services.runtime.logs import redact_error
 from services.runtime.metrics import MarketMetrics
 from services.worker.host.applied_event import AppliedEvent
 
-# The largest number of events in one append. A larger one would only add latency.
+# Maximum number of events per append. Larger batches would only add latency.
 MAX_EVENTS_PER_APPEND = 5_000
-# Wall seconds without a successful append after which a market counts as stalled.
+# A market counts as stalled after trying to append for this many wall-clock seconds without success.
 STALL_LIMIT_S = 10.0
-# The limit is counted in steps, so that a pause of this process counts as one step at most.
+# The timer counts down in steps, so that suspending the process uses up at most one step.
 STALL_STEPS = 10
 
 
 class StallTimer:
-    """Notices that a market cannot write its log. It outlasts the loads of the market.
+    """Detects when a market is unable to write to its log. The timer keeps running across market reloads.
 
     Args:
         on_stall: Called when ``stalled`` becomes true.
 
     Attributes:
-        stalled: Whether the market has tried to write for STALL_LIMIT_S without success.
+        stalled: Whether the market has been trying to write for STALL_LIMIT_S without success.
     """
 
     def __init__(self, on_stall: Callable[[], None]) -> None:
@@ -38,7 +38,7 @@ class StallTimer:
         self._timer: asyncio.TimerHandle | None = None
 
     def start(self) -> None:
-        """Begin to count, unless an earlier attempt to write has done so."""
+        """Start the timer, unless an earlier write attempt has already started it."""
         if self._timer is None:
             self._count_down(STALL_STEPS)
 
@@ -67,13 +67,13 @@ def _stalled_error() -> MarketUnavailable:
 
 
 class EventStore(Protocol):
-    """A log that events can be appended to."""
+    """An append-only event log."""
 
     async def append(self, events: Sequence[events_pb.Event]) -> None: ...
 
 
 class LogWriter:
-    """Appends events to the log in order, then passes them to ``publish`` and wakes the calls that wait for them."""
+    """Appends events to the log in order, then publishes them and wakes the requests waiting for the commit."""
 
     def __init__(
         self,
@@ -90,14 +90,14 @@ class LogWriter:
         self._publish = publish
 
         self._pending: deque[AppliedEvent] = deque()
-        # The calls that wait, each with the sequence that it needs. The lowest sequence is first.
+        # Waiting requests and the sequence number that each one needs, in ascending order.
         self._waiters: deque[tuple[int, asyncio.Future[None]]] = deque()
         self._wake = asyncio.Event()
         self._failure: MarketUnavailable | None = None
 
     @property
     def has_failed(self) -> bool:
-        """Return whether this writer has ended. The market then loads its log again and gets a new writer."""
+        """Return whether this writer has failed, in which case the market reloads and creates a new one."""
         return self._failure is not None
 
     def add(self, events: Sequence[AppliedEvent]) -> None:
@@ -106,7 +106,7 @@ class LogWriter:
         self._wake.set()
 
     async def wait_until_durable(self, sequence: int) -> None:
-        """Wait until the event with this sequence is durable. Raises MarketUnavailable if appends fail or stall."""
+        """Wait until event ``sequence`` is committed. Raise MarketUnavailable if the log fails or stalls."""
         if self._failure is not None:
             raise self._failure
         if sequence <= self.durable_sequence:
@@ -119,7 +119,7 @@ class LogWriter:
         await future
 
     async def run(self) -> None:
-        """Append events until cancelled. If an append fails, raise its error, also in every waiting call."""
+        """Append events until cancelled. If an append fails, fail every waiting request and raise the error."""
         while True:
             await self._wake.wait()
             self._wake.clear()
@@ -130,16 +130,16 @@ class LogWriter:
                 await self._append_batch()
 
     def give_up(self, failure: MarketUnavailable) -> None:
-        """End the writer because the memory may differ from the log: ``run`` raises, and every waiting call fails."""
+        """Stop the writer because memory may have diverged from the log. ``run`` and all waiters raise ``failure``."""
         self._fail(failure)
         self._wake.set()
 
     def end_waits(self) -> None:
-        """Fail every waiting call because the log is stalled. The append goes on."""
+        """Fail every waiting request because the log has stalled, but let the current append continue."""
         self._fail_waiters(_stalled_error())
 
     async def _append_batch(self) -> None:
-        """Append the oldest pending events, publish them, and wake the calls that wait for them."""
+        """Append the oldest pending events, publish them and wake the requests waiting for them."""
         batch_size = min(len(self._pending), MAX_EVENTS_PER_APPEND)
         batch = [self._pending.popleft() for _ in range(batch_size)]
 
@@ -157,7 +157,7 @@ class LogWriter:
             self._fail(failure)
             raise failure from error
         except Exception as error:
-            # The market will load its log again, and the waiting calls must end.
+            # The market is about to reload, so do not leave the waiting requests hanging.
             kind = type(error).__name__
             self._fail(MarketUnavailable("LOG_UNAVAILABLE", f"the event log cannot be written ({kind})"))
             raise
@@ -168,12 +168,12 @@ class LogWriter:
 
         while self._waiters and self._waiters[0][0] <= self.durable_sequence:
             _, future = self._waiters.popleft()
-            if not future.done():  # otherwise its call was cancelled
+            if not future.done():  # skip cancelled requests
                 future.set_result(None)
 
     def _fail(self, failure: MarketUnavailable) -> None:
         self._failure = failure
-        self._stall_timer.start()  # the next load of the market must write too
+        self._stall_timer.start()  # the timer runs until the reloaded market writes successfully
         self._fail_waiters(failure)
 
     def _fail_waiters(self, failure: MarketUnavailable) -> None:

@@ -46,17 +46,17 @@ T = TypeVar("T")
 
 
 class _Pause(NamedTuple):
-    """The reason why a person's commands of one kind are refused, and for how long."""
+    """A temporary block on one kind of command from one person, with the incident that caused it."""
 
     incident: str
     back_off: BackOff
 
 
 class MarketRuntime:
-    """The interface of a served market: submit a command, read the market, and query its projections.
+    """The entry point to a hosted market, for submitting commands, reading its state and querying its projections.
 
     Attributes:
-        settlements: A lock to hold while settling an account or a month, so that no amount is settled twice.
+        settlements: The lock to acquire while settling an account or a month, so that nothing is settled twice.
     """
 
     def __init__(
@@ -81,7 +81,7 @@ class MarketRuntime:
         self.pushes = pushes
         self.settlements = asyncio.Lock()
 
-        # Returns the market that is in memory now.
+        # A callable, because the in-memory state is replaced whenever the market reloads.
         self._memory = memory
         self._readiness = readiness
         self._eraser = eraser
@@ -92,12 +92,12 @@ class MarketRuntime:
         self.wrong_codes = WrongCodes()
         self._past_job_lock = asyncio.Lock()
         self.sign_outs = SignOuts(self._readable_market)
-        # The commands that recently could not be applied, by person and kind of command.
+        # Blocks on commands that recently failed to apply, keyed by person and command kind.
         self._pauses: dict[tuple[int, Kind], _Pause] = {}
 
     @property
     def market(self) -> Market:
-        """Return the market in memory, whose last events may not be durable yet. A new load replaces it."""
+        """Return the in-memory market, which is replaced on reload. Its latest events may not be durable yet."""
         return self._memory().market
 
     @property
@@ -106,31 +106,31 @@ class MarketRuntime:
 
     @property
     def durable_sequence(self) -> int:
-        """Return the number of the last event that the log holds."""
+        """Return the sequence number of the last committed event."""
         return self._memory().writer.durable_sequence
 
     @property
     def accepting(self) -> bool:
-        """Return whether commands are accepted now."""
+        """Return whether the market is currently accepting commands."""
         return self._readiness.accepting
 
     @property
     def being_erased(self) -> set[str]:
-        """Return the ids of the people whose erasure is in progress."""
+        """Return the IDs of the people who are currently being erased."""
         return self._eraser.people
 
     def choose_reconnect_window(self) -> Duration | None:
-        """Return the time over which apps should reconnect after an outage, or None in a small market."""
+        """Return the window over which apps should stagger reconnections after an outage; None for a small fleet."""
         return choose_reconnect_window(len(self._memory().measures.records.online))
 
     def choose_upload_interval(self) -> Duration | None:
-        """Return how long an app should wait between location batches, or None unless the server is overloaded."""
+        """Return how long apps should wait between location batches, or None if the server is not overloaded."""
         memory = self._memory()
         online = len(memory.measures.records.online)
         return choose_upload_interval(self._loop.pressure, online, queries.policy(memory.market), self.clock.speed)
 
     def check_not_stopping(self) -> None:
-        """Raise MarketUnavailable if no stream may begin, because the server stops."""
+        """Raise MarketUnavailable if the server is shutting down."""
         self._readiness.check_not_stopping()
 
     def _readable_market(self) -> Market:
@@ -138,26 +138,26 @@ class MarketRuntime:
         return self.market
 
     async def submit(self, command: Command, view: Callable[[Market], T]) -> T:
-        """Decide and apply a command, and wait until its events are durable.
+        """Execute a command, apply its events and wait until they are durable.
 
         Args:
-            command: The command. A repeated request changes nothing.
-            view: Reads the result from the market, right after the events are applied. For a repeated request, it
-                sees the present market.
+            command: The command to execute. Retries are idempotent.
+            view: Reads the result from the market immediately after the events are applied. On a retry, it sees the
+                market's current state.
 
         Returns:
             The result of ``view``.
 
         Raises:
-            DispatchError: The market refuses the command.
-            MarketUnavailable: The market accepts no commands now, or cannot write its log.
+            DispatchError: The market rejected the command.
+            MarketUnavailable: The market is not accepting commands, or cannot write to its log.
         """
         return await self.with_past_job(partial(self._submit, view), command)
 
     async def with_past_job(self, act: Callable[[Command], Awaitable[T]], command: Command) -> T:
-        """Return ``act(command)``. If its job is no longer in memory, retry with the job from the projections.
+        """Return ``act(command)``. If that needs data not in memory, fetch the job from the projections and retry.
 
-        The retries run one at a time, so that each reads what the previous one has written.
+        These retries run one at a time, so that each sees the previous one's writes.
         """
         try:
             return await act(command)
@@ -169,7 +169,7 @@ class MarketRuntime:
             return await act(replace(command, past=await fetch(job_id)))
 
     async def _fetch_job_with_events(self, job_id: str) -> PastJob | None:
-        """Return a job with its events from the projections, also if it is in memory; None if it does not exist."""
+        """Fetch a job and its events from the projections, even if it is in memory. Return None if it is not found."""
         pool = await self.current_tables()
         job = await lookups.get_job(pool, self.market_id, job_id)
         if job is None:
@@ -179,7 +179,7 @@ class MarketRuntime:
         return PastJob(job=job, events=tuple(events))
 
     async def fetch_past_job(self, job_id: str) -> PastJob | None:
-        """Return a job with its ratings from the projections; None if it is still in memory, or does not exist."""
+        """Fetch a job and its ratings from the projections. Return None if it is still in memory or does not exist."""
         if job_id in queries.jobs(self.market):
             return None
 
@@ -193,11 +193,11 @@ class MarketRuntime:
         return PastJob(job=job, rated=rated)
 
     async def fetch_job(self, job_id: str, add_to: Callable[[job_pb.Job], None] = lambda _job: None) -> job_pb.Job:
-        """Return a copy of a job, from memory or from the projections.
+        """Return a copy of a job, reading from memory first and falling back to the projections.
 
         Args:
-            job_id: The id of the job.
-            add_to: Adds live data to the copy of a job in memory, before any later event changes that data.
+            job_id: The job's ID.
+            add_to: Adds live data to the copy before any later event can change it. Only called for in-memory jobs.
 
         Raises:
             NotFound: The job does not exist.
@@ -210,7 +210,7 @@ class MarketRuntime:
                 add_to(job)
             return job
 
-        # A job that is not in memory does not wait for the events that are being written.
+        # If the job is not in memory, there is no need to wait for pending events to be committed.
         job = await self.read(view) if job_id in queries.jobs(self._readable_market()) else None
         if job is None:
             job = await lookups.get_job(await self.current_tables(), self.market_id, job_id)
@@ -223,7 +223,7 @@ class MarketRuntime:
         return self.routes.retry_with_routes(partial(self._execute, command, view), caller_id)
 
     async def _execute(self, command: Command, view: Callable[[Market], T], may_wait: bool) -> T:
-        """Make one attempt at a command. With ``may_wait``, raise RoutesMissing if it needs the router first."""
+        """Attempt a command once. If ``may_wait`` is true, raise RoutesMissing when routes must be fetched first."""
         await self._readiness.confirm()
         await self._readiness.wait_until_resumed()
         self._readiness.check()
@@ -237,7 +237,7 @@ class MarketRuntime:
         try:
             events = self.routes.decide(partial(memory.market.decide, command, self.clock.now()), may_wait)
         except DispatchError:
-            # The refusal may rest on events that are not durable yet, and could still be lost.
+            # The rejection may be based on events that are not durable yet and could still be lost.
             await memory.writer.wait_until_durable(memory.market.sequence)
             raise
 
@@ -251,7 +251,7 @@ class MarketRuntime:
         return result
 
     def _apply_for(self, command: Command, events: Sequence[events_pb.Event]) -> None:
-        """Apply and append the events of a command. If that fails, pause the command's author."""
+        """Apply a command's events and append them to the log. If applying fails, temporarily block its author."""
         try:
             self.apply_and_append(events)
         except NotApplied as failure:
@@ -259,7 +259,7 @@ class MarketRuntime:
             raise
 
     async def read(self, view: Callable[[Market], T]) -> T:
-        """Return ``view(market)``, once all events in the market are durable."""
+        """Evaluate ``view(market)`` and return the result once every event it could have seen is durable."""
         self._readiness.check_readable()
         await self._readiness.confirm()
 
@@ -269,11 +269,11 @@ class MarketRuntime:
         return result
 
     def derive_key(self, *purpose: str) -> bytes:
-        """Return a key of the market. This waits for no event: its secret is durable before the market is readable."""
+        """Derive a key from the market's secret, which is always durable by the time the market is readable."""
         return self._readable_market().derive_key(*purpose)
 
     async def read_with_routes(self, view: Callable[[Market], T]) -> T:
-        """Like ``read``, for a view that measures trips. The view can run again after a wait for the router."""
+        """Like ``read``, but for a view that needs road routes. The view may be rerun once they have been fetched."""
 
         def attempt(may_wait: bool) -> Awaitable[T]:
             return self.read(lambda market: self.routes.decide(partial(view, market), may_wait))
@@ -281,9 +281,9 @@ class MarketRuntime:
         return await self.routes.retry_with_routes(attempt)
 
     def preview(self, command: Command) -> Sequence[events_pb.Event]:
-        """Return the events that a command would cause now, or raise the error that refuses it. Changes nothing.
+        """Dry-run a command: return the events it would produce, or raise the error it would be rejected with.
 
-        If other events must precede the command (see ``Market.iter_preparations``), return only their first batch.
+        If the command needs preparatory events (see ``Market.iter_preparations``), return their first batch instead.
         """
         self._eraser.check(command)
         now_us = self.clock.now()
@@ -293,15 +293,15 @@ class MarketRuntime:
         return self.market.decide(command, now_us)
 
     async def current_tables(self) -> asyncpg.Pool:
-        """Return the pool, once the projections include all events that are durable now. Raises MarketUnavailable."""
+        """Return the database pool once the projections have caught up with the log. May raise MarketUnavailable."""
         await self._readiness.confirm()
         await self._memory().projector.wait_until_written(self.durable_sequence)
         return self.database.pool
 
     async def find_erased(self, person_ids: Sequence[str]) -> dict[str, str]:
-        """Return the pseudonym, by id, of each of these people who was ever erased or is being erased.
+        """Find which of these people have ever been erased or are being erased, and map their IDs to pseudonyms.
 
-        A pseudonym is empty if the market no longer knows it.
+        The pseudonym is an empty string if the market no longer has it.
         """
         hashes = [self.market.derive_id("erased", person_id) for person_id in person_ids]
         rows = await self.database.pool.fetch(query("erased_among"), self.market_id, person_ids, hashes)
@@ -315,15 +315,15 @@ class MarketRuntime:
         return pseudonyms
 
     def apply_and_append(self, events: Sequence[events_pb.Event], loop: Loop = Loop.COMMANDS) -> None:
-        """Apply events that were decided on the market in memory, and append them to the log.
+        """Apply newly decided events to the in-memory market and queue them for the log.
 
         Args:
             events: The events, in order.
-            loop: The work that decided the events.
+            loop: The activity that produced the events, for error reporting.
 
         Raises:
-            NotApplied: An event cannot be applied. The memory may then be half changed, so none of the events reaches
-                the log, and the market loads its log again.
+            NotApplied: An event could not be applied. The in-memory state may now be inconsistent, so none of the
+                events are written and the market is reloaded from its log.
         """
         memory = self._memory()
         batch = []
@@ -338,7 +338,7 @@ class MarketRuntime:
                 memory.writer.give_up(failure)
                 raise failure from error
 
-            # The next tick looks for silent couriers and old positions, perhaps before the event is durable.
+            # Add the courier now: the next tick may look for silent or stale couriers before this event is durable.
             if event.HasField("courier_online"):
                 self.positions.add_courier(event.courier_online)
 
@@ -348,14 +348,14 @@ class MarketRuntime:
             self.routes.count_prices(events)
 
     def pause_left_s(self, command: Command) -> float:
-        """Return the wall seconds for which the person's commands of this kind are refused, or 0."""
+        """Return how many more wall-clock seconds the author is blocked from sending this kind of command, or 0."""
         pause = self._pauses.get(_build_pause_key(command)) if self._pauses else None
         if pause is None:
             return 0.0
         return pause.back_off.left_s(self._failures.wall_s())
 
     def _pause_author(self, command: Command, incident: str) -> None:
-        """Refuse the person's commands of this kind for a while, because each failure reloads the market."""
+        """Temporarily block this kind of command from its author, because every failure forces a market reload."""
         now_s = self._failures.wall_s()
         self._pauses = {key: pause for key, pause in self._pauses.items() if not pause.back_off.ended_long_ago(now_s)}
 
@@ -365,7 +365,7 @@ class MarketRuntime:
         self._pauses[author] = _Pause(incident, back_off)
 
     def _check_author(self, command: Command) -> None:
-        """Raise MarketUnavailable if the person's last command of this kind could not be applied a moment ago."""
+        """Raise MarketUnavailable if the author is currently blocked from sending this kind of command."""
         left_s = self.pause_left_s(command)
         if not left_s:
             return
@@ -381,5 +381,5 @@ class MarketRuntime:
 
 
 def _build_pause_key(command: Command) -> tuple[int, Kind]:
-    """Return a key for the person and the kind of a command. It holds a hash, so that no name outlives an erasure."""
+    """Return a key for a command's author and kind. The author is hashed so that their ID cannot survive an erasure."""
     return hash(command.author), command.kind

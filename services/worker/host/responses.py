@@ -42,19 +42,19 @@ from services.worker.host.market_runtime import MarketRuntime
 
 @dataclass(slots=True)
 class Recipient:
-    """The person who receives a response. Without a ``market``, jobs get no codes and no names."""
+    """The person a response is sent to. If ``market`` is None, stop codes and client names are not added to jobs."""
 
     role: Role
     person_id: str = ""
     market: Market | None = None
 
 
-# Changes a message in place, before the walk enters the messages that it contains.
+# Mutates a message before its nested messages are visited.
 Action = Callable[[Any, Recipient], None]
 
 
 def finish(response: Any, recipient: Recipient) -> None:
-    """Prepare a response for its recipient, in place."""
+    """Modify a response in place, adding derived data and redacting anything the recipient must not see."""
     _walk(response, response.DESCRIPTOR, recipient)
 
 
@@ -77,9 +77,9 @@ def _walk(message: Any, descriptor: Descriptor, recipient: Recipient) -> None:
 def _plan_walk(
     descriptor: Descriptor, role: Role
 ) -> tuple[bool, Action | None, tuple[tuple[str, bool, Descriptor], ...]]:
-    """Return whether messages of a type have a reason, their action, and the fields to enter.
+    """Return whether a message type has a reason, the action to run on it, and the fields to recurse into.
 
-    Each field is (name, whether it is repeated, type).
+    Each field is a tuple of (name, is_repeated, descriptor).
     """
     by_class = _FOR_ANY_ROLE | _BY_ROLE.get(role, {})
     actions = {get_descriptor(message_class): action for message_class, action in by_class.items()}
@@ -99,12 +99,12 @@ def _plan_walk(
 
 
 def _add_digits(amount: types_pb.Money, _recipient: Recipient) -> None:
-    """Add the number of minor digits. The log holds only the currency code."""
+    """Add the currency's number of decimal places, since the log stores only the currency code."""
     amount.digits = get_currency_digits(amount.currency_code)
 
 
 def _add_codes(job: job_pb.Job, recipient: Recipient) -> None:
-    """Add the codes that people say to the courier at each stop. The log does not hold them."""
+    """Add the confirmation code to give the courier at each stop. Codes are not stored in the log."""
     if recipient.market is not None:
         for stop in job.stops:
             stop.code = queries.stop_code(recipient.market, job, stop)
@@ -116,7 +116,7 @@ def _finish_job(job: job_pb.Job, recipient: Recipient) -> None:
 
 
 def _add_client(job: job_pb.Job, recipient: Recipient) -> None:
-    """Add the client's name and phone number. The log holds them only in the profile."""
+    """Add the client's name and phone number, which are stored in their profile rather than on the job."""
     if recipient.market is None:
         return
 
@@ -133,11 +133,11 @@ def _finish_job_for_operator(job: job_pb.Job, recipient: Recipient) -> None:
 
 def _finish_job_for_courier(job: job_pb.Job, recipient: Recipient) -> None:
     _add_client(job, recipient)
-    job.ClearField("cash")  # WatchOffers finishes a message when it is queued, and again when it leaves
+    job.ClearField("cash")  # WatchOffers processes each message twice: when queueing it and when sending it
     job.cash.extend(list_cash_due(job))
 
     privacy.redact_job_for_courier(job, recipient.person_id, is_held=_holds_job(recipient, job.job_id))
-    if not job.HasField("assign_time"):  # later, the job says how it is paid
+    if not job.HasField("assign_time"):  # once assigned, the job itself records how it is paid
         _hide_pay_if_hourly(job, recipient)
 
 
@@ -173,7 +173,7 @@ def _finish_job_for_vendor(job: job_pb.Job, recipient: Recipient) -> None:
 
 
 _FOR_ANY_ROLE: dict[type[Any], Action] = {types_pb.Money: _add_digits, job_pb.Job: _finish_job}
-# A number of events, or the gap between two sequences, would show whether the market has made an offer.
+# An event count, or the gap between two sequence numbers, could reveal whether the market has made an offer.
 _WITHOUT_COUNTS: dict[type[Any], Action] = {
     job_pb.JobSurge: lambda surge, _: surge.ClearField("sequence"),
     transparency_pb.Decision: lambda decision, _: decision.ClearField("sequence"),
@@ -181,7 +181,7 @@ _WITHOUT_COUNTS: dict[type[Any], Action] = {
     months_pb.Period: lambda period, _: period.ClearField("last_sequence"),
     transparency_pb.EraseMyDataResponse: lambda erasure, _: erasure.ClearField("events"),
 }
-# These actions override _FOR_ANY_ROLE, which is why a courier gets no codes.
+# These actions replace those in _FOR_ANY_ROLE, which is why couriers never see the confirmation codes.
 _BY_ROLE: Mapping[Role, dict[type[Any], Action]] = {
     Role.CLIENT: {
         job_pb.Job: _finish_job_for_client,
@@ -204,7 +204,7 @@ _BY_ROLE: Mapping[Role, dict[type[Any], Action]] = {
 
 
 async def record_accesses(runtime: MarketRuntime, call: Call[Any], response: Message | None = None) -> None:
-    """Record the people whose data the next response of a call contains. Return once the record is durable."""
+    """Log whose personal data the next response exposes, and wait until that audit record is durable."""
     people = call.take_accesses(response)
     if people and people != [EVERYBODY]:
         people = await _replace_erased(runtime, people)
@@ -221,7 +221,7 @@ async def record_accesses(runtime: MarketRuntime, call: Call[Any], response: Mes
 
 
 async def _replace_erased(runtime: MarketRuntime, people: list[str]) -> list[str]:
-    """Replace the ids of erased people who have not returned: by the pseudonym if it is known, otherwise by nothing."""
+    """Replace erased people's IDs with their pseudonyms (or drop them if unknown), unless they have since returned."""
     pseudonyms = await runtime.find_erased(people)
 
     for person_id in pseudonyms.keys() - runtime.being_erased:

@@ -27,12 +27,12 @@ from services.worker.host.market_runtime import MarketRuntime
 
 
 class Lookup(NamedTuple):
-    """How to find the value of a response field.
+    """How to look up the value of a response field.
 
     Attributes:
-        id_field: The request field with the id to look up. If it is absent or empty, the id of what the command has
-            created or changed is used.
-        find: Returns the message for an id, or None.
+        id_field: The request field that contains the ID to look up. If it is missing or empty, the ID of the record
+            that the command created or changed is used instead.
+        find: Returns the message with a given ID, or None.
     """
 
     id_field: str
@@ -46,7 +46,7 @@ def _get_series(runtime: MarketRuntime, series_id: str) -> Message:
     return series
 
 
-# The lookup for each type of message that a response can hold.
+# Lookups by the name of the response field's message type.
 LOOKUPS: Mapping[str, Lookup] = {
     "Job": Lookup("job_id", lambda runtime, job_id: queries.jobs(runtime.market).get(job_id)),
     "JobSeries": Lookup("series_id", _get_series),
@@ -60,12 +60,12 @@ LOOKUPS: Mapping[str, Lookup] = {
     ),
     "IntakePause": Lookup("zone", lambda runtime, zone: queries.zone_pause(runtime.market, zone)),
 }
-# The requests that need an id for the job or series that they create.
+# Requests that create a job or series, and therefore need a new ID.
 _CREATING_REQUESTS = (PlaceJobRequest, QuoteJobRequest, CreateSeriesRequest)
 
 
 def is_ordinary(method: MethodDescriptor) -> bool:
-    """Return whether ``write`` can serve a method: the market has a rule for it, and its response can be filled."""
+    """Return whether ``write`` can serve a method: it has a command handler and all its response fields are known."""
     can_fill = all(map(_can_fill, method.output_type.fields))
     return can_fill and Market.has_rule(GetMessageClass(method.input_type))
 
@@ -79,12 +79,12 @@ def _can_fill(field: FieldDescriptor) -> bool:
 
 
 def random_id(market_id: str) -> str:
-    """Return an id for a new job, series or device."""
+    """Generate a random ID for a new job, series or device."""
     return encode_id(market_id, secrets.token_bytes(TOKEN_BYTES))
 
 
 def build_command(runtime: MarketRuntime, call: Call[Any]) -> Command:
-    """Return the command of a call."""
+    """Build the command for a request, including its caller and idempotency key."""
     caller = call.caller
     item_id = random_id(runtime.market_id) if isinstance(call.request, _CREATING_REQUESTS) else ""
     return Command(
@@ -98,25 +98,25 @@ def build_command(runtime: MarketRuntime, call: Call[Any]) -> Command:
 
 
 async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]) -> M:
-    """Submit the request of a call, and respond once its events are durable.
+    """Submit a request as a command, and return the response once the resulting events are durable.
 
     Args:
-        response_class: The type of the response. Only its IDs and the messages in LOOKUPS are filled in.
-        runtime: The market.
-        call: The call, with its request and its caller.
+        response_class: The response type. Only ID fields and the message types in LOOKUPS are populated.
+        runtime: The market to submit the command to.
+        call: The request and its caller.
 
     Raises:
-        DispatchError: The market refuses the request, or is unavailable.
+        DispatchError: The market rejected the request or is unavailable.
     """
     command = build_command(runtime, call)
 
     def build_response(market: Market) -> tuple[M, str]:
-        """Return the response, and the id of what the command has created or changed."""
+        """Return the response and the ID of the record that the command created or changed."""
         response = response_class()
         affected_id = market.find_subject(command.request_key) or ""
 
         for name, lookup in _list_response_fields(response.DESCRIPTOR):
-            if lookup is None:  # the field is an id
+            if lookup is None:  # an ID field
                 setattr(response, name, affected_id)
                 continue
 
@@ -129,7 +129,7 @@ async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]
 
     response, affected_id = await runtime.submit(command, build_response)
 
-    # A job that ended long ago is no longer in memory, so read it from the projections.
+    # Jobs that ended long ago have been evicted from memory, so fall back to the projections.
     if hasattr(response, "job") and not response.HasField("job"):
         job_id = getattr(call.request, "job_id", "") or affected_id
         response.job.CopyFrom(await runtime.fetch_job(job_id))
@@ -138,6 +138,6 @@ async def write(response_class: type[M], runtime: MarketRuntime, call: Call[Any]
 
 @cache
 def _list_response_fields(response: Descriptor) -> list[tuple[str, Lookup | None]]:
-    """Return the name and the lookup of each field of a response type. An id field has no lookup."""
+    """Return (name, lookup) for each response field that can be populated. The lookup is None for ID fields."""
     fields = filter(_can_fill, response.fields)
     return [(field.name, LOOKUPS[field.message_type.name] if field.message_type else None) for field in fields]

@@ -27,7 +27,7 @@ from services.worker.streams.sessions import AppStream, Sessions
 
 # --- Requests
 
-# For each message of an app, the request of the method that does the same, without the courier's id.
+# Converts each kind of stream message to the equivalent unary request. The courier ID is filled in later.
 _REQUESTS: dict[str, Callable[[Any], Any]] = require_exhaustive(
     {
         "go_online": lambda body: courier_pb.GoOnlineRequest(online=body),
@@ -47,8 +47,8 @@ _REQUESTS: dict[str, Callable[[Any], Any]] = require_exhaustive(
 
 # --- The connection
 
-# If the log loses events that an app has seen, this offset is added to the numbers of the messages to that app. The
-# numbers then still ascend, although the sequences of the events have gone back.
+# If the log loses events that an app has already seen, this offset is added to the numbers of later messages to that
+# app. Message numbers then keep increasing, even though the event sequence has been rewound.
 NUMBERS_PER_LOSS = 10**13
 
 
@@ -71,7 +71,7 @@ class Connection:
         runtime.sign_outs.watch(call.caller, self._stream.end)
         self._ack_planned = False
 
-        # Readings of the device's clock that cannot be used yet, because a courier gets a number with the first shift.
+        # Device clock readings, buffered until the courier is assigned a number at the start of their first shift.
         self._readings: list[ClockReading] = []
         self._clock_is_read = False
         if self._stream.may_be_another_phone:
@@ -79,7 +79,7 @@ class Connection:
         self._read_clock(hello, received_us)
 
     async def welcome(self) -> None:
-        """Send the courier's state, then the messages that the courier has missed."""
+        """Send the courier's current state, followed by any messages they missed."""
         welcome, offer = await self._runtime.read(self._read_state)
         session = self._session
 
@@ -91,7 +91,7 @@ class Connection:
         welcome.resume_token = session.token
         welcome.handled_number = session.handled.highest
 
-        # Await nothing from here on, so that no message is lost between the state and the stream.
+        # Do not await after this point, or a message could be lost between the initial state and the live stream.
         self._stream.open(welcome)
         for refusal in session.get_recent_refusals():
             self._send_refusal(refusal)
@@ -103,7 +103,7 @@ class Connection:
             self._stream.send(message)
 
     def _read_state(self, market: Market) -> tuple[courier_pb.Welcome, courier_pb.ConnectResponse | None]:
-        """Return the courier's state, and the open offer as the message that announced it."""
+        """Return the courier's state and, if they have an open offer, the message that announced it."""
         reserved_jobs = queries.reserved_jobs(market, self._courier_id)
         reservation_offers = map(copy_offer_for_courier, queries.reservation_offers(market, self._courier_id))
         if self._courier_id not in queries.couriers(market):
@@ -115,7 +115,7 @@ class Connection:
         offer = queries.offers(market).get(courier.offer_id)
         message = None
         if offer is not None:
-            # In a wave, the job has changed since this offer was made.
+            # Prefer the offer's own sequence number: in a wave, the job has changed since the offer was made.
             sequence = offer.sequence or queries.job(market, offer.jobs[0].job_id).sequence
             message = courier_pb.ConnectResponse(
                 number=sequence * NUMBERS_PER_EVENT, offer=copy_offer_for_courier(offer)
@@ -133,10 +133,10 @@ class Connection:
         return welcome, message
 
     async def handle(self, message: courier_pb.ConnectRequest) -> None:
-        """Carry out a message, or refuse it. Acknowledge a repeated message without carrying it out again.
+        """Execute or reject a message from the app. Duplicates are acknowledged but not executed again.
 
-        Raises MarketUnavailable if the market cannot carry out commands now. The stream then ends, and the app sends
-        the message again on the next one.
+        Raise MarketUnavailable if the market is not accepting commands. This closes the stream, and the app resends the
+        message after reconnecting.
         """
         self._runtime.positions.record_contact(self._courier_id)
         if message.number in self._session.handled:
@@ -151,7 +151,7 @@ class Connection:
             self._acknowledge()
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
-        """Refuse the message with this number, which the edge did not accept."""
+        """Send a refusal for a message that the edge has rejected."""
         self._runtime.positions.record_contact(self._courier_id)
         if number not in self._session.handled:
             self._refuse(courier_pb.Refusal(number=number, status=status))
@@ -159,21 +159,21 @@ class Connection:
         self._acknowledge_after_drain()
 
     def finish(self) -> None:
-        """Acknowledge what was handled, and end the stream after the messages that are queued."""
+        """Acknowledge all handled messages, and close the stream once its queue has been flushed."""
         self._runtime.positions.record_contact(self._courier_id)
         self._acknowledge()
         self._stream.end()
 
     def close(self) -> None:
-        """Detach the stream from the courier's session, so that the next connection need not take over."""
+        """Detach the stream from the courier's session, so that the next connection does not count as a takeover."""
         self._runtime.sign_outs.unwatch(self._call.caller, self._stream.end)
         self._stream.close()
         self._session.detach(self._stream)
 
     async def _carry_out(self, message: courier_pb.ConnectRequest) -> bool:
-        """Submit a message as a command, and send a refusal if the market refuses it.
+        """Submit a message as a command, and send a refusal if the market rejects it.
 
-        Return False if the message may succeed later. If its refusal is lost, the app then sends it again.
+        Return False if the failure is temporary, so that the app resends the message if the refusal is lost.
         """
         received_us = self._runtime.clock.now()
         request_key = build_stream_request_key(self._call, self._session.session_id, message.number, message)
@@ -186,7 +186,7 @@ class Connection:
             with self._runtime.wrong_codes.attempt(self._courier_id, message.progress):
                 await self._runtime.submit(command, lambda _market: None)
         except MarketUnavailable as error:
-            # If the courier's own command is the cause, the app must not repeat it on one stream after another.
+            # If this very command caused the failure, reject it. Otherwise the app would resend it on every reconnect.
             if not self._runtime.pause_left_s(command):
                 raise
             self._send_refusal(courier_pb.Refusal(number=message.number, status=errors.to_status(error)))
@@ -200,7 +200,7 @@ class Connection:
         return True
 
     def _add_locations(self, message: courier_pb.ConnectRequest) -> None:
-        """Pass a location batch to the intake, which reports the positions that it refuses later."""
+        """Queue a location batch for the intake, which reports any invalid positions asynchronously."""
         runtime = self._runtime
         number = message.number
         if not queries.accepts_positions(runtime.market, self._courier_id):
@@ -234,7 +234,7 @@ class Connection:
         )
 
     def _read_clock(self, message: Any, received_us: int) -> None:
-        """Use the reading of the device's clock in a hello or go_online, if it has one, and earlier unused readings."""
+        """Apply the device clock reading in a hello or go_online message, if any, after any buffered readings."""
         reading = ClockReading.from_message(message, received_us)
         if reading is not None:
             self._readings.append(reading)
@@ -251,18 +251,18 @@ class Connection:
         self._stream.send(courier_pb.ConnectResponse(refusal=refusal))
 
     def _refuse(self, refusal: courier_pb.Refusal) -> None:
-        """Send a refusal, and store it for the courier's next connection in case this connection is lost."""
+        """Send a refusal, and store it for redelivery in case the connection drops."""
         self._session.store_refusal(refusal)
         self._send_refusal(refusal)
 
     def _acknowledge_after_drain(self) -> None:
-        """Acknowledge location batches once they are in the live index: one message for all of them."""
+        """Schedule a single acknowledgement for all pending location batches, sent once they are in the live index."""
         if not self._ack_planned:
             self._ack_planned = True
             self._runtime.positions.intake.call_after_drain(self._send_ack)
 
     def _acknowledge(self) -> None:
-        """Acknowledge all messages now, including location batches, which the intake processes first."""
+        """Acknowledge all messages immediately, flushing any pending location batches through the intake first."""
         if self._ack_planned:
             self._runtime.positions.intake.drain()
         else:
@@ -274,7 +274,7 @@ class Connection:
 
 
 def _mentions(missed: list[courier_pb.ConnectResponse], offer: courier_pb.ConnectResponse) -> bool:
-    """Return whether the missed messages contain the offer or its end."""
+    """Return whether the missed messages already announce or close the offer."""
     offer_id = offer.offer.offer_id
     return any(
         (message.HasField("offer") and message.offer.offer_id == offer_id)

@@ -18,7 +18,7 @@ from services.worker.streams.alerts import SentMessage, choose_alerts
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import JobWatches
 
-# Fields of events that name a person who may get a message about the event.
+# The event fields that identify people who may be sent a message about the event.
 _PERSON_GETTERS = tuple(
     attrgetter(path)
     for path in (
@@ -36,7 +36,7 @@ _PERSON_GETTERS = tuple(
 
 
 def apply_to_measures(measures: Measures, event: events_pb.Event, failures: Failures) -> None:
-    """Apply an event to the measures. If that fails, the measures lack the event until the next start."""
+    """Apply an event to the measures. On failure, report the error; the event then goes uncounted until a restart."""
     try:
         measures.apply(event)
     except Exception as error:
@@ -44,7 +44,7 @@ def apply_to_measures(measures: Measures, event: events_pb.Event, failures: Fail
 
 
 class Publication:
-    """Passes the events of each group commit to their readers."""
+    """Delivers each committed batch of events to its consumers."""
 
     def __init__(
         self,
@@ -63,8 +63,8 @@ class Publication:
         self._market = market
 
     def publish(self, measures: Measures, projector: Projector, batch: Sequence[AppliedEvent]) -> None:
-        """Publish each event to each reader, in order. Raises nothing."""
-        # The messages to couriers who have a push subscription, by courier.
+        """Publish a batch of events to every consumer, in order. Errors are reported rather than raised."""
+        # Messages for couriers who have a push subscription, by courier ID.
         to_push: dict[str, list[SentMessage]] = {}
         for applied in batch:
             apply_to_measures(measures, applied.event, self._failures)
@@ -87,14 +87,14 @@ class Publication:
             self._failures.report(Loop.SESSIONS, error, "making the alerts of a courier")
 
     def _send_to_streams(self, applied: AppliedEvent, to_push: dict[str, list[SentMessage]]) -> None:
-        """Send the messages of an event to couriers' streams, and add them to ``to_push``."""
+        """Send an event's messages to couriers' streams, and add those that may need a push alert to ``to_push``."""
         try:
             for courier_id, message in self._sessions.publish(applied):
                 if courier_id in self._pushes.records:
                     to_push.setdefault(courier_id, []).append((applied, message))
         except Exception as error:
             self._failures.report(Loop.SESSIONS, error, "making the messages of a courier")
-            # The app connects again and reads the courier's state, so it misses nothing.
+            # End the affected streams, so that the apps reconnect and fetch their state instead of missing an update.
             for get_person_id in _PERSON_GETTERS:
                 with suppress(AttributeError):  # the event has no such field
                     self._sessions.end_stream(get_person_id(getattr(applied.event, applied.kind)))

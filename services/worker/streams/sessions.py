@@ -31,20 +31,20 @@ from services.worker.streams.messages import NUMBERS_PER_EVENT, Message, RecentM
 
 # --- Handled messages
 
-# The largest number of gaps to remember. With more, the two lowest gaps are merged.
+# Maximum number of gaps to track. Beyond this, the two lowest gaps are merged.
 MAX_GAPS = 64
 
 
 class HandledNumbers:
-    """The numbers of the messages that were carried out or refused, in one session.
+    """The set of message numbers that have been executed or rejected in a session.
 
-    Messages may arrive in any order, and numbers may be missing, for example those of location batches that the app did
-    not send again. A few low numbers may count as missing although they were handled: after a restart of the server,
-    and beyond MAX_GAPS. The market then recognises a repeated message by its idempotency key.
+    Messages can arrive out of order, and some never arrive, such as location batches that the app did not resend. After
+    a server restart, or with more than MAX_GAPS gaps, a few old messages may wrongly appear unhandled. The market still
+    detects those duplicates by their idempotency keys.
 
     Attributes:
-        highest: The highest handled number.
-        gaps: The ranges of missing numbers below it, ascending.
+        highest: The highest number handled so far.
+        gaps: The ranges of missing numbers below ``highest``, in ascending order.
     """
 
     def __init__(self) -> None:
@@ -75,13 +75,13 @@ class HandledNumbers:
 
 
 def build_resume_token(session_id: str, courier_id: str) -> str:
-    """Return the token of a session. Its prefix is the version of the format."""
+    """Build a session's resume token, prefixed with the format version."""
     packed = base64.urlsafe_b64encode(pack((session_id, courier_id)))
     return f"2.{packed.decode().rstrip('=')}"
 
 
 def parse_resume_token(token: str, courier_id: str) -> str | None:
-    """Return the session id in a resume token, or None for an invalid token or that of another courier."""
+    """Return a resume token's session ID, or None if the token is invalid or belongs to another courier."""
     version, _, rest = token.partition(".")
     try:
         session_id, holder = unpack(base64.urlsafe_b64decode(rest + "=" * (-len(rest) % 4)))
@@ -95,29 +95,29 @@ def parse_resume_token(token: str, courier_id: str) -> str | None:
 
 # --- Takeovers
 #
-# Without a limit, two phones would disconnect each other for ever.
+# Takeovers are rate-limited, because two phones would otherwise keep disconnecting each other.
 
-# The number of take-overs in a row by another phone that need no wait.
+# Consecutive takeovers allowed from a different phone before backoff applies.
 FREE_TAKEOVERS_BY_OTHER = 1
-# The same phone gets more, because its earlier connection may be dead without the server noticing.
+# The same phone is allowed more, because its previous connection may have dropped without the server noticing.
 FREE_TAKEOVERS_BY_SAME = 10
-# Seconds to wait before the next take-over. Doubled after each further one in a row.
+# Backoff before the next takeover, in seconds. It doubles with each consecutive takeover.
 FIRST_BACKOFF_S = 30.0
 MAX_BACKOFF_S = 600.0
-# Seconds without a take-over that end a streak.
+# A streak resets after this many seconds without a takeover.
 CALM_S = 1200.0
 
 
 @dataclass(slots=True)
 class Streak:
-    """Take-overs of one kind in a row. ``free``: how many need no wait. Times are monotonic seconds."""
+    """A run of takeovers of one kind. The first ``free`` are exempt from backoff. Times are in monotonic seconds."""
 
     free: int
     count: int = 0
     last_s: float = 0.0
 
     def wait_s(self, now_s: float) -> float:
-        """Return the seconds until the next take-over is allowed, or 0."""
+        """Return the seconds until another takeover is allowed, or 0 if one is allowed now."""
         passed_s = now_s - self.last_s
         if self.count < self.free or passed_s >= CALM_S:
             return 0.0
@@ -133,7 +133,7 @@ class Streak:
 
 @dataclass(slots=True)
 class Takeovers:
-    """The take-overs of one courier."""
+    """A courier's takeover streaks, tracked separately for the same phone and for other phones."""
 
     by_other: Streak = field(default_factory=lambda: Streak(FREE_TAKEOVERS_BY_OTHER))
     by_same: Streak = field(default_factory=lambda: Streak(FREE_TAKEOVERS_BY_SAME))
@@ -141,7 +141,7 @@ class Takeovers:
 
 # --- Outgoing messages
 
-# The notice for the phone that stays connected.
+# Sent to the phone that has just taken over.
 OTHER_PHONE = courier_pb.Notice(
     text="Another phone was connected for you and has been disconnected. If you do not know it, change your password.",
     device=courier_pb.DeviceNotice(trouble=courier_pb.DEVICE_TROUBLE_OTHER_PHONE),
@@ -149,13 +149,13 @@ OTHER_PHONE = courier_pb.Notice(
 
 
 class AppStream:
-    """Sends messages to one connection.
+    """The outgoing side of a courier's connection.
 
     Attributes:
-        is_open: Whether the welcome has been sent. Until then, the session only stores its messages.
-        replaced_other_phone: Whether this connection took over from another phone. The courier then gets a notice.
-        may_be_another_phone: Whether this connection does not continue the courier's last session.
-        number_offset: Added to the number of each message.
+        is_open: Whether the welcome has been sent. Until then, the session buffers messages instead of sending them.
+        replaced_other_phone: Whether this connection took over from another phone. If so, the courier is notified.
+        may_be_another_phone: Whether this connection is not resuming the courier's last session.
+        number_offset: The offset added to each outgoing message number.
     """
 
     def __init__(self, outbox: Outbox, courier_id: str, market: Callable[[], Market]) -> None:
@@ -169,16 +169,16 @@ class AppStream:
         self.number_offset = 0
 
     def open(self, welcome: courier_pb.Welcome) -> None:
-        """Send the welcome, which must be the first message, and allow the others."""
+        """Send the welcome, which must come first, and open the stream to other messages."""
         self.is_open = True
         self.send(courier_pb.ConnectResponse(welcome=welcome))
         if self.replaced_other_phone:
             self.send(courier_pb.ConnectResponse(notice=OTHER_PHONE))
 
     def send(self, message: courier_pb.ConnectResponse) -> None:
-        """Send a message without the ids of clients.
+        """Send a copy of a message with client IDs and other private data redacted.
 
-        The session keeps the ids, to find the messages of erased clients.
+        The session's own copy keeps the IDs, so that it can be found if the client is later erased.
         """
         copy = copy_message(message)
         if copy.number:
@@ -187,21 +187,21 @@ class AppStream:
         self._outbox.send(copy)
 
     def acknowledge(self, number: int, upload_interval: Duration | None) -> None:
-        """Acknowledge the app's messages up to this number. This is the most frequent message, and names nobody."""
+        """Acknowledge messages up to ``number``. Acks are frequent and have no personal data, so skip redaction."""
         self._outbox.send(
             courier_pb.ConnectResponse(ack=courier_pb.Ack(number=number, upload_interval=upload_interval))
         )
 
     def end(self, reason: DispatchError | None = None) -> None:
-        """End the stream at once with the error ``reason``, or without one after the queued messages."""
+        """End the stream: immediately if ``reason`` is an error, or after flushing queued messages if it is None."""
         self._outbox.end(reason)
 
     def close(self) -> None:
-        """Send nothing more, because the connection has ended."""
+        """Discard all further messages, because the connection has closed."""
         self._outbox = ClosedOutbox()
 
     def take_over(self, retry_s: float) -> None:
-        """End the stream, because another connection takes over. The app may reconnect after ``retry_s`` seconds."""
+        """End the stream because another connection is taking over. The app may reconnect after ``retry_s`` seconds."""
         text = (
             "another connection of this courier has taken over; only one can be open: "
             f"connect again in {retry_s:.0f} s at the earliest, and only if the courier asks for it"
@@ -211,28 +211,28 @@ class AppStream:
 
 # --- Sessions
 
-# Messages that a session stores for an app that connects again.
+# Maximum number of messages that a session buffers for replay after a reconnect.
 MAX_STORED_MESSAGES = 64
-# The stored messages of an app are dropped once it has been disconnected for one to two times this many wall seconds.
+# How often to check for expired buffers, in wall-clock seconds. A buffer is dropped after one to two idle intervals.
 MESSAGE_EXPIRY_S = 12 * 3600.0
-# Wall seconds for which a session repeats refusals to an app that connects again. A lost connection is noticed earlier.
+# Refusals are resent on reconnect for this many wall-clock seconds, longer than it takes to detect a lost connection.
 REPEAT_REFUSALS_S = 60.0
-# A proxy keeps the stream of a dead phone open, so a stream ends after this many wall seconds without a message or
-# request. An app that is merely parked then reconnects, which counts as contact.
+# Close a stream after this many wall-clock seconds without a message or request, because proxies keep streams open even
+# when the phone is dead. An app that was merely idle then reconnects, which counts as contact.
 MAX_SILENCE_S = 40.0
-# The wall seconds after its last contact by which such an app must be back. Until then the policy's limits do not
-# apply, however short they are or however fast the market's clock runs.
+# How long such an app has to reconnect, in wall-clock seconds since its last contact. Until then, the policy's timeouts
+# do not apply, however short they are and however fast the market's clock is running.
 CONTACT_GRACE_S = 60.0
 
 
 class CourierSession:
-    """The state of a courier's app that outlasts a connection.
+    """The state of a courier's app that persists across reconnects.
 
     Attributes:
-        handled: The numbers of the app's messages that have been carried out or refused.
+        handled: The numbers of the app's messages that have been executed or rejected.
         stream: The open connection, or None.
-        is_idle: Whether the app has been disconnected since the last check for expired messages.
-        heard_s: The app's last contact while it had a stream, in monotonic seconds. Reset when the app disconnects.
+        is_idle: Whether the app has stayed disconnected since the last expiry check.
+        heard_s: When the connected app last made contact, in monotonic seconds. Reset when it disconnects.
     """
 
     def __init__(self, courier_id: str, session_id: str, messages: Iterable[Message] = ()) -> None:
@@ -242,36 +242,36 @@ class CourierSession:
         self.stream: AppStream | None = None
         self.is_idle = False
         self.heard_s = -math.inf
-        # Serialized, because a message object takes several times as much memory.
+        # Stored serialised, because message objects use several times as much memory.
         self._messages = deque((message.SerializeToString() for message in messages), maxlen=MAX_STORED_MESSAGES)
-        # Each refusal with its time in monotonic seconds.
+        # Pairs of (monotonic seconds, refusal).
         self._refusals: deque[tuple[float, courier_pb.Refusal]] = deque(maxlen=MAX_STORED_MESSAGES)
 
     @property
     def token(self) -> str:
-        """Return the token by which the app resumes this session."""
+        """Return the token that the app presents to resume this session."""
         return build_resume_token(self.session_id, self.courier_id)
 
     def send(self, message: Message) -> None:
-        """Send a message to the app, and store it in case the app connects again."""
+        """Send a message if the app is connected, and buffer it for replay after a reconnect."""
         self._messages.append(message.SerializeToString())
         if self.stream is not None and self.stream.is_open:
             self.stream.send(message)
 
     def notify(self, notice: courier_pb.Notice) -> None:
-        """Send a notice to the open stream. It has no number and is not stored."""
+        """Send a notice if the app is connected. Notices are neither numbered nor buffered."""
         if self.stream is not None and self.stream.is_open:
             self.stream.send(Message(notice=notice))
 
     def store_refusal(self, refusal: courier_pb.Refusal) -> None:
-        """Store the refusal of a message that the app does not send again.
+        """Store a refusal so that it can be resent after a reconnect.
 
-        If the refusal is lost with its connection, the app would take the next acknowledgement for a success.
+        The app will not retry the message. If the refusal were lost, it would mistake the next ack for success.
         """
         self._refusals.append((monotonic(), refusal))
 
     def get_recent_refusals(self) -> list[courier_pb.Refusal]:
-        """Return the refusals that the app may have missed: the recent ones, and that of its last message."""
+        """Return the refusals that the app may have missed: all recent ones, plus any for its last message."""
         since_s = monotonic() - REPEAT_REFUSALS_S
         return [
             refusal
@@ -280,24 +280,24 @@ class CourierSession:
         ]
 
     def get_missed_messages(self, last_received: int) -> list[Message]:
-        """Return the stored messages with a higher number than ``last_received``."""
+        """Return the buffered messages numbered above ``last_received``."""
         messages = map(Message.FromString, self._messages)
         return [message for message in messages if message.number > last_received]
 
     def expire_messages(self) -> None:
-        """Drop the stored messages if the app has been disconnected since the previous call."""
+        """Drop the buffered messages if the app has stayed disconnected since this method was last called."""
         if self.is_idle:
             self._messages.clear()
         self.is_idle = self.stream is None
 
     def detach(self, stream: AppStream) -> None:
-        """Forget the stream if it is still the courier's."""
+        """Detach a stream, unless a newer one has already replaced it."""
         if self.stream is stream:
             self.stream = None
             self.heard_s = -math.inf
 
     def take_over(self, retry_s: float) -> None:
-        """End the open stream for another connection. Its app may connect again after ``retry_s`` seconds."""
+        """End the open stream to make way for a new one. The old app may reconnect after ``retry_s`` seconds."""
         if self.stream is not None:
             self.stream.take_over(retry_s)
             self.stream = None
@@ -313,35 +313,35 @@ class CourierSession:
 
 
 class Sessions:
-    """The sessions of all couriers. A courier has at most one open connection.
+    """The registry of courier sessions, which allows each courier at most one open connection.
 
     Args:
-        clock: Returns monotonic seconds.
+        clock: Returns the monotonic time in seconds.
 
     Attributes:
-        taken_over: The number of connections that took over from an open one.
-        kept_off: The number of connections that were refused instead.
+        taken_over: The number of connections that replaced an open one.
+        kept_off: The number of connections rejected by the takeover backoff.
     """
 
     def __init__(self, clock: Callable[[], float] = monotonic) -> None:
         self._clock = clock
         self._by_courier: dict[str, CourierSession] = {}
-        # The sessions that may have a stream, in the order of their last contact.
+        # Sessions that may have an open stream, least recently heard from first.
         self._by_contact: OrderedDict[str, CourierSession] = OrderedDict()
         self._takeovers: dict[str, Takeovers] = {}
         self.taken_over = 0
         self.kept_off = 0
         self._recent = RecentMessages()
-        # The last event whose messages the open streams have got.
+        # The sequence number of the last event published to the open streams.
         self._published_sequence = 0
         self._next_expiry_s = clock() + MESSAGE_EXPIRY_S
 
     def resume(self, recent: RecentMessages, sequence: int) -> None:
-        """Resume after a load of the market: send the messages that the open streams missed because of a failure.
+        """Catch up after a market reload by sending any messages that open streams missed during the failure.
 
         Args:
-            recent: The messages of the latest events.
-            sequence: The last event of the market.
+            recent: The messages produced by the most recent events.
+            sequence: The sequence number of the market's last event.
         """
         self._recent = recent
         last_sent_number = (self._published_sequence + 1) * NUMBERS_PER_EVENT - 1
@@ -350,12 +350,12 @@ class Sessions:
         self._published_sequence = sequence
 
     def open(self, courier_id: str, token: str, stream: AppStream) -> CourierSession:
-        """Use ``stream`` as the courier's stream, end an open one, and return the session.
+        """Attach ``stream`` to a new or resumed session, replacing any open stream, and return the session.
 
         Args:
-            courier_id: The courier.
-            token: A resume token continues its session, also after a restart of the server. An empty token begins a
-                new session.
+            courier_id: The courier's ID.
+            token: A resume token, which continues its session even after a server restart. An empty token starts a new
+                session.
             stream: The new connection.
 
         Raises:
@@ -367,10 +367,10 @@ class Sessions:
         if session is not None and session.stream is not None:
             self._take_over(session, stream, same_session=resumes)
 
-        # After a restart of the server, a valid token is that of the last session.
+        # After a server restart, assume that a valid token belongs to the courier's last session.
         stream.may_be_another_phone = not resumes and (session is not None or session_id is None)
         if session is None or not resumes:
-            # A valid token also continues a session that another process or an earlier start of this one has begun.
+            # A valid token can also resume a session that was started on another process or before a restart.
             messages = () if session_id is None else self._recent.get_latest(courier_id)
             session = CourierSession(courier_id, session_id or secrets.token_hex(8), messages)
             self._by_courier[courier_id] = session
@@ -382,7 +382,7 @@ class Sessions:
         return session
 
     def _expire_messages(self) -> None:
-        """Free the messages of couriers who have stopped connecting, if that check is due."""
+        """Periodically free the buffered messages of couriers who are no longer connecting."""
         now_s = self._clock()
         if now_s >= self._next_expiry_s:
             self._next_expiry_s = now_s + MESSAGE_EXPIRY_S
@@ -390,7 +390,7 @@ class Sessions:
                 session.expire_messages()
 
     def _take_over(self, session: CourierSession, stream: AppStream, *, same_session: bool) -> None:
-        """End the open stream, because the new one takes over. Raises TakenOver if that happens too often."""
+        """End the open stream in favour of the new one, or raise TakenOver if takeovers are too frequent."""
         now_s = self._clock()
         takeovers = self._takeovers.setdefault(session.courier_id, Takeovers())
         streak = takeovers.by_same if same_session else takeovers.by_other
@@ -409,7 +409,7 @@ class Sessions:
         return session is not None and session.stream is not None
 
     def renew_grace(self, courier_id: str) -> None:
-        """Restart the grace period of an app that has made contact, if it has a stream."""
+        """Restart a courier's grace period after contact from their app, provided that it has an open stream."""
         session = self._by_courier.get(courier_id)
         if session is not None and session.stream is not None:
             session.heard_s = self._clock()
@@ -421,7 +421,7 @@ class Sessions:
         return session is not None and self._clock() - session.heard_s < CONTACT_GRACE_S
 
     def end_silent_streams(self) -> None:
-        """End the streams of apps that have been silent for MAX_SILENCE_S. Their grace period continues."""
+        """End any streams that have been silent for MAX_SILENCE_S, without cutting short their grace periods."""
         oldest_s = self._clock() - MAX_SILENCE_S
         while self._by_contact and next(iter(self._by_contact.values())).heard_s < oldest_s:
             _, session = self._by_contact.popitem(last=False)
@@ -435,7 +435,7 @@ class Sessions:
         return sum(session.stream is not None for session in self._by_courier.values())
 
     def publish(self, applied: AppliedEvent) -> list[tuple[str, Message]]:
-        """Send the messages that an event causes, and return them as (courier id, message)."""
+        """Send the courier messages for an event, and return them as (courier ID, message) pairs."""
         self._published_sequence = applied.event.sequence
         messages = self._recent.add(applied)
         for courier_id, message in messages:
@@ -454,7 +454,7 @@ class Sessions:
             session.notify(notice)
 
     def drop(self, courier_id: str) -> None:
-        """Forget a courier who is erased, and end the stream."""
+        """Discard an erased courier's session and end their stream."""
         session = self._by_courier.pop(courier_id, None)
         self._by_contact.pop(courier_id, None)
         self._takeovers.pop(courier_id, None)
@@ -463,7 +463,7 @@ class Sessions:
             session.end_stream()
 
     def end_stream(self, courier_id: str) -> None:
-        """End the courier's stream, if there is one. The app connects again and reads the state."""
+        """End the courier's stream, if any, which makes the app reconnect and fetch its current state."""
         session = self._by_courier.get(courier_id)
         if session is not None:
             session.end_stream()
@@ -473,13 +473,13 @@ class Sessions:
             session.end_stream()
 
     def forget(self) -> None:
-        """End all streams and drop their messages. The apps connect again, and get their state."""
+        """End all streams and discard all sessions, which makes the apps reconnect and fetch their current state."""
         self.end_streams()
         self._by_courier.clear()
         self._by_contact.clear()
 
     async def redact(self, erased: Erased) -> None:
-        """Remove an erased person from the stored messages of other couriers."""
+        """Redact an erased person's data from other couriers' buffered messages."""
         await self._recent.redact(erased)
         for session in list(self._by_courier.values()):
             session.redact(erased)
