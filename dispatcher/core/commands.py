@@ -26,14 +26,14 @@ from gig.v1.operations_service_pb2 import InterveneRequest, ReverseEntryRequest
 
 
 class RequestKey(NamedTuple):
-    """Identifies a call that changes the market, so that the market can recognise a repetition.
+    """The identity of a mutating request, which the market uses to detect retries.
 
     Attributes:
         role: The caller's role.
-        caller_id: The caller's id.
-        method: The method, as Service/Method.
-        name: The request_id. For a message on a courier's stream: "stream", its session and its number.
-        digest: A 64-bit hash of the content.
+        caller_id: The caller's ID.
+        method: The RPC method, as Service/Method.
+        name: The request_id or, for a message on a courier's stream, "stream", the session and the message number.
+        digest: A 64-bit hash of the request content.
     """
 
     role: Role
@@ -44,16 +44,16 @@ class RequestKey(NamedTuple):
 
 
 class IdempotencyKey(NamedTuple):
-    """Hashes of a call and of its content, keyed with the market's secret, so that the log does not reveal them."""
+    """Hashes of a request's identity and content, keyed with the market's secret so that the log reveals neither."""
 
     call_key: bytes
     digest: int
 
 
-# Cached: each call needs its key three times in a row.
+# Cached because each request looks up its key three times in a row.
 @lru_cache(maxsize=64)
 def compute_idempotency_key(secret: bytes, request_key: RequestKey) -> IdempotencyKey:
-    """Return the idempotency key of a call, hashed with the market's secret."""
+    """Return a request's idempotency key, hashed with the market's secret."""
     parts = (request_key.role, request_key.caller_id, request_key.method, *request_key.name)
     key = keyed_hash(secret, pack(parts))
     digest = keyed_hash(secret, key + request_key.digest.to_bytes(8, "big"), 8)
@@ -65,7 +65,7 @@ def compute_idempotency_key(secret: bytes, request_key: RequestKey) -> Idempoten
 
 @dataclass(frozen=True, slots=True)
 class PositionUpdate:
-    """A position that a courier's device reported, in degrees, with its market time in microseconds."""
+    """A GPS fix from a courier's device, with coordinates in degrees and the market time in microseconds."""
 
     latitude: float
     longitude: float
@@ -73,13 +73,13 @@ class PositionUpdate:
 
 
 class Live(Protocol):
-    """What the server knows of couriers' phones, and the log does not."""
+    """Live data from couriers' phones that is available to the server but is not in the log."""
 
     def seen(self, courier_id: str) -> PositionUpdate | None:
-        """Return the newest position of a courier, if there is one."""
+        """Return the courier's latest position, or None if there is none."""
 
     def clock_offset_us(self, courier_id: str) -> int:
-        """Return how far the clock of a courier's device is behind, in microseconds."""
+        """Return how far the courier's device clock lags behind the server's, in microseconds."""
 
 
 class _NothingLive:
@@ -92,11 +92,11 @@ class _NothingLive:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PastJob:
-    """An ended job from the SQL projections.
+    """A finished job, loaded from the SQL projections.
 
     Attributes:
-        rated: Each side whose rating has taken effect, and whether that rating was hidden before.
-        events: The events of the job, the newest first, if the market has asked for them.
+        rated: A (side, was initially hidden) pair for each rating that has taken effect.
+        events: The job's events, newest first. Loaded only if the market asked for them.
     """
 
     job: job_pb.Job
@@ -105,14 +105,14 @@ class PastJob:
 
 
 class _OwnRequest(Protocol):
-    """A request that is not a message of the contract, but a dataclass such as those below."""
+    """An internal request, defined as a dataclass rather than a protobuf message."""
 
     __dataclass_fields__: ClassVar[dict[str, Any]]
 
 
-# What chooses the rule of a request: its class, or its InterventionKind.
+# The key that selects a request's handler: its class or its InterventionKind.
 Kind: TypeAlias = type | int
-# Fields that name the author of a request. The first one that a request has counts.
+# Fields that can identify a request's author, in order of precedence.
 _AUTHOR_FIELDS = (
     "operator_id",
     "reviewer_id",
@@ -128,19 +128,19 @@ _AUTHOR_FIELDS = (
 
 @dataclass(slots=True)
 class Command:
-    """A request, with the context that the market needs to decide it.
+    """A request, together with the context that the market needs to process it.
 
     Attributes:
-        request: What the caller asks for.
-        item_id: The id for the job or series that the request creates. For an intervention, its job or courier.
-        request_key: The key of the call, or None if the market acts by itself.
+        request: The requested operation.
+        item_id: The ID for the new job or series or, for an intervention, the ID of the affected job or courier.
+        request_key: The key used to detect retries, or None if the market issued the command itself.
         role: The caller's role, if known.
-        caller_id: The caller's id, if known.
-        live: What the server knows of couriers' phones.
-        past: The job, if the market has raised NotInMemory for it.
-        conflicts: The ids of the reviews in which the caller has a conflict of interest. They come from the SQL
-            projections, because the market forgets old jobs.
-        is_import: Whether the request comes from a row of a file.
+        caller_id: The caller's ID, if known.
+        live: Live data from couriers' phones.
+        past: The job loaded from the projections after the market raised NotInMemory.
+        conflicts: The IDs of the reviews in which the caller has a conflict of interest. These come from the SQL
+            projections, because old jobs are evicted from memory.
+        is_import: Whether the request comes from a row in an imported file.
     """
 
     request: Message | _OwnRequest
@@ -149,7 +149,7 @@ class Command:
     request_key: RequestKey | None = None
     role: Role | None = None
     caller_id: str = ""
-    live: Live = _NothingLive()  # noqa: RUF009 - it has no state
+    live: Live = _NothingLive()  # noqa: RUF009 - stateless, so safe to share
     past: PastJob | None = None
     conflicts: frozenset[str] = frozenset()
     is_import: bool = False
@@ -160,14 +160,14 @@ class Command:
 
     @property
     def author(self) -> str:
-        """Return the id of the person whom the request names as its author; empty if the market acts by itself."""
+        """Return the ID of the request's author, or an empty string if the market issued the command itself."""
         request_class: type = self.request.__class__
         return getattr(self.request, _find_author_field(request_class), "")
 
 
 @cache
 def _find_author_field(request_class: Any) -> str:
-    """Return the field that names the author in a class of requests, or an empty string."""
+    """Return the name of a request class's author field, or an empty string if it has none."""
     if hasattr(request_class, "DESCRIPTOR"):
         names = request_class.DESCRIPTOR.fields_by_name
     else:
@@ -175,7 +175,7 @@ def _find_author_field(request_class: Any) -> str:
     return next((name for name in _AUTHOR_FIELDS if name in names), "")
 
 
-# --- Requests to which the server adds data from its SQL projections, files or secrets
+# --- Requests that the server enriches with data from its SQL projections, files or secrets
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -183,9 +183,9 @@ class ContestDecision:
     """Ask a human to review a decision.
 
     Attributes:
-        decision: The decision, as explained from the log.
-        contested_before: Whether it was contested before.
-        upheld: The review that has refused the money which the decision held, if any.
+        decision: The contested decision, with its explanation rebuilt from the log.
+        contested_before: Whether the person has already contested this decision.
+        upheld: The earlier review, if any, that declined to release the money held by this decision.
     """
 
     person_id: str
@@ -206,7 +206,7 @@ class AddProof:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestAdvice:
-    """Advise a courier where to wait. The arrays are live positions that differ from the log, as in PositionDelta."""
+    """Advise a courier where to wait. As in PositionDelta, the arrays list live positions that differ from the log."""
 
     courier_id: str
     numbers: Ints
@@ -215,7 +215,7 @@ class RequestAdvice:
 
 
 class OpenPeriod(NamedTuple):
-    """The unsettled amount of a person's month, and the sequence numbers of its first and last entry."""
+    """A person's unsettled amount for a month, with the sequence numbers of its first and last entries."""
 
     minor_units: int
     first_sequence: int
@@ -224,7 +224,7 @@ class OpenPeriod(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SettleMonth:
-    """Record that periods of a month are paid. ``open_periods``: from the SQL projections, by person and account."""
+    """Mark a month's open periods as paid. ``open_periods`` comes from the projections, keyed by (person, account)."""
 
     operator_id: str
     asked: months_pb.SettleMonthRequest
@@ -236,8 +236,8 @@ class CorrectShift:
     """Correct or add a shift.
 
     Attributes:
-        shifts: The courier's shift with the requested id, and those in the requested time.
-        until_us: Up to when ``shifts`` is complete: the market time of the call, or of the start of a running shift.
+        shifts: The courier's shift with the requested ID, plus their other shifts in the requested time range.
+        until_us: The market time up to which ``shifts`` is complete: the start of any ongoing shift, otherwise now.
     """
 
     operator_id: str
@@ -248,7 +248,7 @@ class CorrectShift:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReverseEntry:
-    """Reverse a payment, write-off or netting. ``entry``: its event, or None if the person has none to reverse."""
+    """Reverse a payment, write-off or netting. ``entry`` is the original event, or None if there is no such entry."""
 
     operator_id: str
     asked: ReverseEntryRequest
@@ -260,10 +260,10 @@ class InvitePerson:
     """Invite a person.
 
     Attributes:
-        token_hash: The hash of the code.
-        wall_us: The wall-clock time of the call, in microseconds.
+        token_hash: The hash of the invitation code.
+        wall_us: The wall-clock time of the request, in microseconds.
         expire_us: The wall-clock time at which the invitation expires.
-        replaces_code: The invitation exists, and must still be open.
+        replaces_code: Whether this issues a new code for an existing invitation, which must still be open.
     """
 
     operator_id: str
@@ -278,7 +278,7 @@ class InvitePerson:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CreateKey:
-    """Make the key of a courier's tracker or of a program. ``wall_us``: wall-clock time in microseconds."""
+    """Create a key for a courier's tracker or for an application. ``wall_us`` is wall-clock time in microseconds."""
 
     person_id: str
     device_id: str
@@ -289,12 +289,12 @@ class CreateKey:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenewToken:
-    """Replace the token of a device.
+    """Replace a device's token.
 
     Attributes:
-        token_hash: The hash of the token that the caller has presented.
+        token_hash: The hash of the token that the caller presented.
         next_hash: The hash of the new token.
-        is_code: Whether the presented token is the code of an invitation.
+        is_code: Whether the presented token is an invitation code.
     """
 
     device_id: str
@@ -309,11 +309,11 @@ class SignOut:
     """Sign out a device or a person.
 
     Attributes:
-        operator_id: Empty if the person signs out.
-        device_id: Empty to sign the person out everywhere.
-        ahead_ids: The person's devices whose JWTs state a sign-in after ``wall_us``, because their issuer's clock is
-            ahead.
-        ahead_us: The latest of these sign-ins.
+        operator_id: Empty if the person is signing themselves out.
+        device_id: Empty to sign the person out on all devices.
+        ahead_ids: The person's devices whose JWTs have a sign-in time after ``wall_us`` because the issuer's clock is
+            fast.
+        ahead_us: The latest of those sign-in times.
     """
 
     operator_id: str = ""
@@ -326,10 +326,10 @@ class SignOut:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PostponeErasure:
-    """Record a request for erasure that must wait until the person's account is settled.
+    """Record an erasure request that is deferred until the person's account is settled.
 
     Attributes:
-        erasure: The key of the call that has requested the erasure.
+        erasure: The key of the original erasure request.
     """
 
     person_id: str
@@ -338,7 +338,7 @@ class PostponeErasure:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ErasePerson:
-    """Begin to erase a person."""
+    """Start erasing a person's data."""
 
     person_id: str
     pseudonym: str
@@ -346,23 +346,23 @@ class ErasePerson:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CompleteErasure:
-    """Record the end of an erasure. ``events``: number of events that were rewritten."""
+    """Record that an erasure has finished. ``events`` is the number of events rewritten."""
 
     erased_id: str
     pseudonym: str
     events: int
 
 
-# --- The market's own work
+# --- Requests that the market issues itself
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ObserveQueues:
-    """Update the queues of zones.
+    """Update the queues in queue zones.
 
     Attributes:
         numbers: The courier numbers.
-        zones: The index of the zone that each of these couriers is in, or -1.
+        zones: The index of each courier's current zone, or -1 for none.
     """
 
     numbers: Ints
@@ -378,7 +378,7 @@ class EndLostJobs:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EndLongShift:
-    """End the shift of a courier who is paid by the hour, and has probably forgotten to go offline."""
+    """End the shift of an hourly-paid courier who has probably forgotten to go offline."""
 
     courier_id: str
 
@@ -392,11 +392,11 @@ class EndSilentShift:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckDue:
-    """Decide everything that is due: time-outs, expiries, scheduled jobs and other deadlines.
+    """Process everything that is due: timeouts, expiries, scheduled jobs and other deadlines.
 
     Attributes:
-        skip: The deadlines to leave out, as (kind, name).
-        ends_waiting: Let every queued job expire instead, as at the end of a replay.
+        skip: The deadlines to skip, as (kind, name) pairs.
+        ends_waiting: If true, expire all queued jobs instead. Used at the end of a replay.
     """
 
     skip: frozenset[tuple[Any, str]] = frozenset()

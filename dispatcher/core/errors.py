@@ -11,7 +11,7 @@ from gig.v1.types_pb2 import Place
 
 
 class DispatchError(Exception):
-    """Base class. ``reason`` is a stable UPPER_SNAKE_CASE name for programs; the message is for people."""
+    """Base class for all errors. ``reason`` is a stable UPPER_SNAKE_CASE code, and ``message`` is human-readable."""
 
     def __init__(self, reason: str, message: str, **metadata: str) -> None:
         super().__init__(message)
@@ -20,17 +20,17 @@ class DispatchError(Exception):
         self.metadata = metadata
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Let pickle restore the fields. By default it calls the constructor with the message alone, which fails."""
+        """Support pickling. The default would call the constructor with only the message, which fails."""
         return _create_empty_error, (type(self), self.args), self.__dict__
 
 
 def _create_empty_error(kind: type[DispatchError], args: tuple[Any, ...]) -> DispatchError:
-    """Return an error without its fields, which pickle then restores."""
+    """Create an error without calling ``__init__``. Pickle then restores its attributes."""
     return kind.__new__(kind, *args)
 
 
 class InvalidField(DispatchError):
-    """A field of a request is invalid, whatever the state of the market. ``field``: its path in the request."""
+    """A request field is invalid, regardless of the market's state. ``field`` is its path within the request."""
 
     def __init__(self, field: str, message: str, reason: str = "INVALID_FIELD") -> None:
         super().__init__(reason, f"{field}: {message}", field=field)
@@ -39,7 +39,7 @@ class InvalidField(DispatchError):
 
 
 class ZonesInvalid(InvalidField):
-    """A zone document is invalid. ``violations``: a sentence for each violation."""
+    """A zone document is invalid. ``violations`` contains one message per problem."""
 
     violations: tuple[str, ...] = ()
 
@@ -49,7 +49,7 @@ class ZonesInvalid(InvalidField):
 
 
 class UnclearAddress(InvalidField):
-    """An address in a request has no clear match. ``candidates``: the places that it may mean, the best first."""
+    """An address in a request is ambiguous or unknown. ``candidates`` lists the possible matches, best first."""
 
     candidates: tuple[Place, ...] = ()
 
@@ -67,7 +67,7 @@ class UnclearAddress(InvalidField):
 
 
 class NotFound(DispatchError):
-    """A job, offer, courier or other record does not exist. ``kind``: what it is, in lower-case words."""
+    """A job, offer, courier or other record does not exist. ``kind`` is the record type, in lower-case words."""
 
     def __init__(self, kind: str, name: str, message: str = "") -> None:
         name = shorten_for_error(name)
@@ -77,9 +77,9 @@ class NotFound(DispatchError):
 
 
 class NotInMemory(NotFound):
-    """A job is not in memory. If it ended long ago, load it from the SQL projections and decide the command again.
+    """A job is not in memory. If it ended long ago, load it from the SQL projections and retry the command.
 
-    With ``needs_events``, the rule also needs the job's events, which are never in memory.
+    If ``needs_events`` is true, the handler also needs the job's events, which are never kept in memory.
     """
 
     def __init__(self, job_id: str, *, needs_events: bool = False) -> None:
@@ -89,11 +89,11 @@ class NotInMemory(NotFound):
 
 
 class WrongState(DispatchError):
-    """The request is valid, but not possible in the current state. The message says why."""
+    """The request is valid but not allowed in the current state. The message explains why."""
 
 
 class TakenOver(WrongState):
-    """Another connection of the same courier has taken over. Connect again after ``retry_s`` at the earliest."""
+    """A newer connection from the same courier has taken over. Wait at least ``retry_s`` before reconnecting."""
 
     def __init__(self, message: str, retry_s: float) -> None:
         super().__init__("TAKEN_OVER", message)
@@ -101,7 +101,7 @@ class TakenOver(WrongState):
 
 
 class RequestReused(DispatchError):
-    """A request_id was used again with different content."""
+    """A request_id was reused with different content."""
 
     def __init__(self, request_id: str) -> None:
         super().__init__(
@@ -116,21 +116,21 @@ class NotYours(DispatchError):
 
 
 class Unauthenticated(DispatchError):
-    """The call has no valid credentials."""
+    """The request does not have valid credentials."""
 
 
 class NotAllowed(DispatchError):
-    """The caller lacks the permission for this call or for this person's data."""
+    """The caller does not have permission to call this method or to access this person's data."""
 
 
 class MarketUnavailable(DispatchError):
-    """The market cannot store events now. Retry with the same request_id."""
+    """The market is temporarily unable to store events. Retry with the same request_id."""
 
 
 class NotServed(MarketUnavailable):
-    """No process has carried out the call, or its response is lost. Resend it to the market's current worker.
+    """No worker handled the request, or the response was lost. Resend it to the market's current worker.
 
-    ``sent``: whether the call may have reached a worker.
+    ``sent`` is true if the request may have reached a worker.
     """
 
     def __init__(self, market_id: str, *, sent: bool = True) -> None:
@@ -146,9 +146,9 @@ class NotServed(MarketUnavailable):
 
 
 class NotApplied(MarketUnavailable):
-    """An event could not be applied, so the market loads its log again.
+    """An event could not be applied, so the market is reloading from its log.
 
-    ``index`` is the event's position among the events of its decision.
+    ``index`` is the event's position among the events emitted by the same decision.
     """
 
     def __init__(self, incident: str, index: int) -> None:
@@ -159,7 +159,7 @@ class NotApplied(MarketUnavailable):
 
 
 class TablesBehind(MarketUnavailable):
-    """The SQL projections lost rows in a failover of the database, and must be written again from the log."""
+    """The SQL projections lost rows in a database failover and must be rebuilt from the log."""
 
     def __init__(self, market_id: str, sequence: int) -> None:
         super().__init__("TABLES_BEHIND", f"the tables of market {market_id!r} have lost event {sequence}")
@@ -173,7 +173,7 @@ class StaleWriter(MarketUnavailable):
 
 
 class LogRewound(MarketUnavailable):
-    """The log lacks what this process has written, after a failover or a restore. It must load the market again."""
+    """The log is missing events that this process wrote before a failover or restore. The market must be reloaded."""
 
     def __init__(self, market_id: str) -> None:
         super().__init__("LOG_UNAVAILABLE", f"the database has gone back to an earlier state of market {market_id!r}")
@@ -192,7 +192,7 @@ class MarketHeld(DispatchError):
 
 
 class Exhausted(DispatchError):
-    """The caller, or all callers together, exceed a rate limit. Retry the same request after ``retry_s``."""
+    """A per-caller or shared rate limit was exceeded. Retry the same request after ``retry_s``."""
 
     def __init__(self, reason: str, message: str, retry_s: float) -> None:
         super().__init__(reason, message)
@@ -200,7 +200,7 @@ class Exhausted(DispatchError):
 
 
 class ClientLimitReached(DispatchError):
-    """A client has reached the limit ``name`` of ClientLimits. Repeating the call at once does not help."""
+    """A client has reached the ClientLimits limit called ``name``. Retrying immediately will not help."""
 
     def __init__(self, reason: str, message: str, client_id: str, name: str, limit: int) -> None:
         text = f"{message}, or ask an operator to raise the limit {name} of {client_id} at the desk"
@@ -208,7 +208,7 @@ class ClientLimitReached(DispatchError):
 
 
 class RestoreUnfinished(DispatchError):
-    """The market is incomplete: its restore was interrupted, or is still running."""
+    """The market is incomplete because its restore was interrupted or is still running."""
 
     def __init__(self, market_id: str) -> None:
         super().__init__(
@@ -219,7 +219,7 @@ class RestoreUnfinished(DispatchError):
 
 
 def describe_damage_remedy(sequence: int) -> str:
-    """Return what an operator can do about an event that cannot be read or applied."""
+    """Return recovery advice for an operator when an event cannot be read or applied."""
     return (
         "go back to the version of gig-dispatch that wrote it, or restore a backup with "
         f"gig restore --until {sequence - 1}, which loses this event and all later ones"
@@ -227,7 +227,7 @@ def describe_damage_remedy(sequence: int) -> str:
 
 
 class DamagedLog(DispatchError):
-    """An event on the log cannot be applied, because the storage is damaged or the code has changed."""
+    """An event in the log cannot be applied, because the storage is corrupt or the code has changed."""
 
     def __init__(self, market_id: str, sequence: int, kind: str, where: str) -> None:
         super().__init__(
@@ -240,7 +240,7 @@ class DamagedLog(DispatchError):
 
 
 class NewerLog(DispatchError):
-    """The log contains an event of a kind that this version does not know."""
+    """The log contains an event type that this version does not recognise."""
 
     def __init__(self, market_id: str, sequence: int) -> None:
         super().__init__(
@@ -253,7 +253,7 @@ class NewerLog(DispatchError):
 
 
 class OlderDatabase(DispatchError):
-    """The database, or a log in it, is from before version 0.3.0."""
+    """The database, or one of its logs, predates version 0.3.0."""
 
     def __init__(self, subject: str) -> None:
         super().__init__(
@@ -264,7 +264,7 @@ class OlderDatabase(DispatchError):
 
 
 class PolicyError(DispatchError):
-    """A policy is invalid. ``violations`` has the path of each invalid field within the policy, and what is wrong."""
+    """A policy is invalid. ``violations`` contains a (field path, message) pair for each invalid field."""
 
     violations: tuple[tuple[str, str], ...] = ()
 
@@ -274,10 +274,10 @@ class PolicyError(DispatchError):
 
     @classmethod
     def from_violations(cls, origin: str, violations: Sequence[tuple[str, str]]) -> Self:
-        """Return the error that lists all violations of a policy. ``origin`` is its file or name."""
+        """Build an error that lists all of a policy's violations. ``origin`` is the policy's file or name."""
         details = "; ".join(f"{field}: {violation}" for field, violation in violations)
         return cls(f"{origin}: {details}", violations)
 
 
-# All classes of errors except the base class.
+# Every error class except the base class.
 CONDITIONS = find_subclasses(vars(), DispatchError)

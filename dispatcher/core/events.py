@@ -18,14 +18,14 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.months_pb2 import Shift
 
-# --- Kinds of events
+# --- Event types
 
 _FIELDS = events_pb.Event.DESCRIPTOR.oneofs_by_name["body"].fields
-# The kinds of events: names of the bodies that an event can have.
+# All event types, identified by their field names in the ``body`` oneof.
 BODIES: tuple[str, ...] = tuple(field.name for field in _FIELDS)
-# Value of ``author`` for events that do not name a caller.
+# Value of ``author`` for events that do not record a caller.
 UNNAMED = ""
-# Value of ``author`` if no single field names the caller: dispatcher/core/redaction/records.py derives it.
+# Value of ``author`` when the caller is not in a single field, so dispatcher/core/redaction/records.py derives it.
 DERIVED = "(derived)"
 
 
@@ -43,40 +43,40 @@ class Subject(StrEnum):
 
 
 class Use(Flag):
-    """A part of the system that has a table of handlers for kinds of events."""
+    """A component that has a table of handlers keyed by event type."""
 
     NONE = 0
     # dispatcher/measures counts the event.
     MEASURES = 1
     # dispatcher/explain explains its decision.
     DECISIONS = 2
-    # dispatcher/log/projections.py writes rows for the event, besides those for jobs, pay, activity and decisions.
+    # dispatcher/log/projections.py writes extra rows, beyond those for jobs, pay, activity and decisions.
     TABLES = 4
     # dispatcher/core/events.py finds the couriers whose activity the event may change.
     ACTIVITY = 8
-    # dispatcher/log/audit.py reports it as an act of an operator or reviewer.
+    # dispatcher/log/audit.py reports it as an action by an operator or reviewer.
     AUDIT = 16
-    # dispatcher/log/privacy/old_positions.py rewrites its positions, which are not Position messages.
+    # dispatcher/log/privacy/old_positions.py rewrites its coordinates, which are not stored as Position messages.
     POSITIONS = 32
-    # services/worker/host/applied_event.py finds the courier whose plan it changes, to send them the plan.
+    # services/worker/host/applied_event.py finds the courier whose plan changed, so that they are sent the new plan.
     PLAN = 64
-    # services/worker/streams/messages.py makes a message for the courier's stream.
+    # services/worker/streams/messages.py builds a message for the courier's stream.
     STREAM = 128
 
 
 @dataclass(frozen=True, slots=True)
 class EventKind:
-    """A kind of event.
+    """The registry entry for one event type.
 
-    Paths lead from the body to a field, such as ``job.job_id``. In a path, ``[]`` marks a repeated field.
+    Paths are relative to the event body, as in ``job.job_id``, and ``[]`` marks a repeated field.
 
     Attributes:
         subject: What the event is about.
-        subject_id: The path of the subject's id; empty if it has none.
-        author: The path of the caller's id, UNNAMED or DERIVED.
-        uses: The parts of the system that must handle the event.
-        jobs: The path of the ids of the jobs whose history lists the event; empty if there are none.
-        about_person: Whether ``Event.request.subject_id`` is the id of a person.
+        subject_id: The path to the subject's ID, or empty if there is none.
+        author: The path to the caller's ID, or UNNAMED or DERIVED.
+        uses: The components that must handle the event.
+        jobs: The path to the IDs of the jobs whose history includes the event, or empty if there are none.
+        about_person: Whether ``Event.request.subject_id`` is a person's ID.
     """
 
     subject: Subject
@@ -89,22 +89,22 @@ class EventKind:
 
 
 def get_bodies_for(use: Use) -> dict[str, EventKind]:
-    """Return the kinds of events that a part of the system must handle."""
+    """Return the event types that a component must handle."""
     return {body: kind for body, kind in EVENT_KINDS.items() if use in kind.uses}
 
 
 def get_bodies_with(field: str) -> frozenset[str]:
-    """Return the kinds of events whose body has a field of this name."""
+    """Return the event types whose body has the given field."""
     return frozenset(body.name for body in _FIELDS if field in body.message_type.fields_by_name)
 
 
-# The kinds of events that can move money.
+# The event types that can move money.
 WITH_POSTINGS = get_bodies_with("postings")
 
 
 @cache
 def build_path_reader(path: str) -> Callable[[Any], list[str]]:
-    """Return a function that reads the values at a path of ``EventKind`` from a body."""
+    """Return a function that extracts the values at an ``EventKind`` path from an event body."""
     head, repeated, tail = path.partition("[]")
     read = attrgetter(head)
     if not repeated:
@@ -124,7 +124,7 @@ _POLICY = Subject.POLICY
 _ROUNDS = Subject.ROUNDS
 _SURGE = Subject.SURGE
 _MARKET = Subject.MARKET
-# For events about the progress of a job that a courier holds.
+# Shared by events that record progress on an assigned job.
 _PROGRESS = Use.ACTIVITY | Use.PLAN
 EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
     {
@@ -218,7 +218,7 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
             _JOB, "job_ids[]", DERIVED, Use.MEASURES | _PROGRESS | Use.STREAM, jobs="job_ids[]"
         ),
         "period_settled": EventKind(_PERSON, "courier_id", "courier_id", Use.MEASURES, about_person=True),
-        # Not in the history of its job, so that nobody who follows the job learns of it.
+        # Omitted from the job's history so that people following the job cannot tell that it was rated.
         "rating_hidden": EventKind(_JOB, "rating.job_id", "rating.rater_id", Use.MEASURES),
         "job_rated": EventKind(
             _JOB, "rating.job_id", "rating.rater_id", Use.MEASURES | Use.TABLES | Use.DECISIONS, jobs="rating.job_id"
@@ -278,7 +278,7 @@ EVENT_KINDS: dict[str, EventKind] = require_exhaustive(
 
 
 def _check_paths() -> None:
-    """Raise IncompleteTable if a row names a field that its body does not have."""
+    """Raise IncompleteTable if a registry entry refers to a field that the event body does not have."""
     for field in _FIELDS:
         kind = EVENT_KINDS[field.name]
         for path in {kind.subject_id, kind.author, kind.jobs} - {UNNAMED, DERIVED}:
@@ -293,18 +293,18 @@ def _check_paths() -> None:
 _check_paths()
 
 
-# --- The jobs and people that an event concerns
+# --- Jobs and people affected by an event
 
 Jobs = Sequence[job_pb.Job]
 
 
 def event_body(event: events_pb.Event) -> Any:
-    """Return the body of an event, whatever its kind. Hot paths inline this expression."""
+    """Return the body of an event of any type. Hot paths inline this expression."""
     return getattr(event, event.WhichOneof("body") or "")
 
 
 def get_event_job_ids(event: events_pb.Event) -> list[str]:
-    """Return the ids of the jobs that an event concerns."""
+    """Return the IDs of the jobs that an event relates to."""
     body_name = event.WhichOneof("body") or ""
     read = _JOB_READERS.get(body_name)
     if read is None:
@@ -313,7 +313,7 @@ def get_event_job_ids(event: events_pb.Event) -> list[str]:
 
 
 def get_event_subject_id(event: events_pb.Event) -> str:
-    """Return the id of an event's subject, or an empty string if it has none."""
+    """Return the ID of an event's subject, or an empty string if it has none."""
     body_name = event.WhichOneof("body") or ""
     path = EVENT_KINDS[body_name].subject_id
     if not path:
@@ -324,14 +324,14 @@ def get_event_subject_id(event: events_pb.Event) -> str:
 
 
 def get_event_courier_ids(event: events_pb.Event, jobs: Jobs) -> list[str]:
-    """Return the ids of the couriers whose activity an event can change. ``jobs``: its jobs after the event."""
+    """Return the IDs of couriers whose activity an event may change. ``jobs`` are its jobs after it was applied."""
     body_name = event.WhichOneof("body") or ""
     read = _COURIER_READERS.get(body_name)
     return [] if read is None else read(getattr(event, body_name), jobs)
 
 
 def get_changed_past_job(event: events_pb.Event) -> job_pb.Job | None:
-    """Return the record of an ended job that an event changes, or None. The job may have left the market's memory."""
+    """Return the finished job that an event modifies, or None. The job may no longer be in memory."""
     body_name = event.WhichOneof("body")
     if body_name not in _PAST_JOB_BODIES:
         return None
@@ -341,7 +341,7 @@ def get_changed_past_job(event: events_pb.Event) -> job_pb.Job | None:
 
 
 def get_posting_subjects(body: Any) -> tuple[str, str]:
-    """Return the ids of the job and the review to which the postings of an event belong; empty if there is none."""
+    """Return the job ID and review ID that an event's postings belong to. Either may be empty."""
     if isinstance(body, events_pb.ReviewDecided):
         return body.review.job_id, body.review.review_id
     if isinstance(body, events_pb.OperatorActed):
@@ -352,7 +352,7 @@ def get_posting_subjects(body: Any) -> tuple[str, str]:
 
 
 def get_event_shift(event: events_pb.Event) -> Shift:
-    """Return the shift that an event adds to a timesheet or corrects. Without one, the result has no id."""
+    """Return the shift that an event adds to a timesheet or corrects. If there is none, the result has an empty ID."""
     if event.HasField("courier_offline"):
         return event.courier_offline.shift
     if event.HasField("shift_revised"):
@@ -361,7 +361,7 @@ def get_event_shift(event: events_pb.Event) -> Shift:
 
 
 def get_accessed_people(body: events_pb.DataAccessed) -> list[str]:
-    """Return the people whose data was read by privileged access. One empty id stands for everyone in the market."""
+    """Return the IDs of people whose data a privileged user read. A single empty ID means everyone in the market."""
     return [*body.subject_ids] or [""]
 
 

@@ -17,24 +17,24 @@ Base = TypeVar("Base")
 
 
 class Numbers(dict[int, str]):
-    """The names of a protobuf enum by their numbers."""
+    """A mapping from a protobuf enum's numbers to its value names."""
 
 
 class IncompleteTable(LookupError):
-    """A table does not match its keys. The message names each wrong key."""
+    """A lookup table has missing or unexpected keys, which the message lists."""
 
 
 def require_exhaustive(table: Keyed, needed: Iterable[Any], what: str, without: Collection[Any] = ()) -> Keyed:
-    """Return ``table`` after checking its keys.
+    """Check that ``table`` has exactly the required keys, and return it.
 
     Args:
         table: A mapping or a set.
-        needed: The required keys: names, classes, members of an Enum, or the ``Numbers`` of a protobuf enum.
-        what: What the table holds, for the message.
-        without: The keys that need no entry.
+        needed: The required keys: names, classes, Enum members, or a protobuf enum's ``Numbers``.
+        what: A description of the table's contents, used in the error message.
+        without: The keys that are exempt from having an entry.
 
     Raises:
-        IncompleteTable: A key is missing, unknown, or listed as needing no entry.
+        IncompleteTable: A key is missing or unknown, or has an entry despite being exempt.
     """
     names = needed if isinstance(needed, Numbers) else {}
     keys = set(table)
@@ -58,20 +58,20 @@ def require_exhaustive(table: Keyed, needed: Iterable[Any], what: str, without: 
 
 
 def require_known_keys(table: Keyed, existing: Collection[Any], what: str) -> Keyed:
-    """Return ``table`` after checking that all its keys exist. Raise IncompleteTable.
+    """Return ``table``, or raise IncompleteTable if it has a key that is not in ``existing``.
 
-    For tables that need no entry for a new key.
+    Use this for tables that do not need an entry for every key.
     """
     return require_exhaustive(table, existing, what, without=set(existing) - set(table))
 
 
 def check_same_members(kind: type[Enum], contract: Any, without: Collection[str] = ()) -> None:
-    """Check that an Enum has the same members as a protobuf enum, except the unspecified value.
+    """Check that an Enum has the same members as a protobuf enum, ignoring the unspecified value.
 
     Args:
-        kind: The Enum. An IntEnum must also have the numbers of the contract.
+        kind: The Python Enum. For an IntEnum, the numbers must match as well.
         contract: The protobuf enum.
-        without: The names that need no member, without the enum's prefix.
+        without: The protobuf value names, minus their prefix, that do not need a member.
 
     Raises:
         IncompleteTable: The members differ.
@@ -87,12 +87,12 @@ def check_same_members(kind: type[Enum], contract: Any, without: Collection[str]
 
 
 def get_enum_numbers(enum: Any) -> Numbers:
-    """Return the numbers of a protobuf enum with their names, without the unspecified value 0."""
+    """Map a protobuf enum's numbers to their names, omitting the unspecified value 0."""
     return Numbers((number, name) for name, number in enum.items() if number)
 
 
 def find_subclasses(namespace: Mapping[str, Any], base: type[Base]) -> tuple[type[Base], ...]:
-    """Return the subclasses of ``base`` in a module, in their order there. ``namespace``: ``vars()`` of the module."""
+    """Return a module's subclasses of ``base`` in definition order. ``namespace`` is the module's ``vars()``."""
     classes = [value for value in namespace.values() if isinstance(value, type)]
     return tuple(cls for cls in classes if issubclass(cls, base) and cls is not base)
 

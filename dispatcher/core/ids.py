@@ -16,8 +16,8 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# Largest gap between two courier numbers, which are rows of arrays in the market and in its measures. The limit keeps
-# a damaged event from exhausting the memory.
+# Maximum gap between two courier numbers. The market and its measures use these numbers as array indices, so the limit
+# stops a corrupt event from exhausting memory.
 MAX_NEW_ROWS = 1 << 20
 
 
@@ -27,12 +27,12 @@ SECRET_BYTES = 32
 # Length of a token before encoding: 80 bits become 16 characters.
 TOKEN_BYTES = 10
 TOKEN_LENGTH = TOKEN_BYTES * 8 // 5
-# Length of the keyed hash that identifies a call.
+# Length of the keyed hash that identifies a request.
 KEY_BYTES = 16
 _LENGTH_BYTES = 4
-# The two characters for each value of ten bits. The module base64 takes twice as long to encode a token.
+# Maps each 10-bit value to two characters. Encoding a token this way is twice as fast as using the base64 module.
 _BASE32_PAIRS = [first + second for first, second in product("abcdefghijklmnopqrstuvwxyz234567", repeat=2)]
-# The id of an erased person.
+# Matches the pseudonym that replaces an erased person's ID.
 PSEUDONYM = re.compile("erased-[0-9a-f]{16}")
 
 
@@ -44,12 +44,12 @@ def pack(parts: Iterable[str]) -> bytes:
     return packed
 
 
-# For the few parts that most identifiers share.
+# Caches the few components that most IDs have in common.
 _pack_cached = lru_cache(maxsize=64)(pack)
 
 
 def unpack(data: bytes) -> tuple[str, ...]:
-    """Return the strings that ``pack`` encoded. Raise ValueError for other data."""
+    """Decode the output of ``pack``. Raise ValueError if the data is malformed."""
     parts = []
     offset = 0
     while offset < len(data):
@@ -64,60 +64,60 @@ def unpack(data: bytes) -> tuple[str, ...]:
 
 
 def keyed_hash(secret: bytes, data: bytes, size: int = KEY_BYTES) -> bytes:
-    """Return the BLAKE2b hash (RFC 7693) of data, keyed with the market's secret. ``size``: its length in bytes."""
+    """Return the BLAKE2b hash (RFC 7693) of ``data``, keyed with the market's secret and ``size`` bytes long."""
     return hashlib.blake2b(data, key=secret, digest_size=size).digest()
 
 
 def hash_erased_call(call_key: bytes, digest: int) -> bytes:
-    """Return what the log keeps of an erased person's call. It matches only the same call with the same content."""
+    """Return the hash that replaces an erased person's request in the log. Only an identical retry matches it."""
     return keyed_hash(call_key, digest.to_bytes(8, "big"))
 
 
 def encode_id(market_id: str, token: bytes) -> str:
-    """Return the identifier for a token of TOKEN_BYTES, in lower-case Base32 (RFC 4648)."""
+    """Build an ID from a token of TOKEN_BYTES bytes, encoded as lower-case Base32 (RFC 4648)."""
     bits = int.from_bytes(token)
-    shifts = range(8 * TOKEN_BYTES - 10, -1, -10)  # ten bits at a time, the highest first
+    shifts = range(8 * TOKEN_BYTES - 10, -1, -10)  # ten bits at a time, most significant first
     characters = "".join([_BASE32_PAIRS[(bits >> shift) & 1023] for shift in shifts])
     return f"{market_id}-{characters}"
 
 
 def new_id(market_id: str, secret: bytes, kind: str, sequence: int, index: int = 0) -> str:
-    """Return the identifier of a record that an event creates. ``index``: counts records of the same ``kind``."""
+    """Return the ID for a record created by an event. ``index`` distinguishes records of the same ``kind``."""
     data = _pack_cached((kind,)) + pack((str(sequence),)) + _pack_cached((str(index),))
     return encode_id(market_id, keyed_hash(secret, data, TOKEN_BYTES))
 
 
 def derive_id(market_id: str, secret: bytes, *parts: str) -> str:
-    """Return an identifier that depends on these strings alone and does not reveal them."""
+    """Derive a deterministic ID from ``parts`` without revealing them."""
     return encode_id(market_id, keyed_hash(secret, pack(parts), TOKEN_BYTES))
 
 
 def parse_market_id(record_id: str) -> str:
-    """Return the market that an identifier names, or an empty string for other text."""
+    """Extract the market ID from a record ID. Return an empty string if the record ID is malformed."""
     market_id, dash, token = record_id.rpartition("-")
     return market_id if dash and len(token) == TOKEN_LENGTH else ""
 
 
 def build_link_secret(job_id: str, key: bytes) -> str:
-    """Return the secret of a job's tracking link."""
+    """Build the secret for a job's tracking link."""
     return f"{job_id}.{key.hex()}"
 
 
 def parse_link_job_id(secret: str) -> str:
-    """Return the job id in the secret of a tracking link, without verifying the secret."""
+    """Extract the job ID from a tracking link's secret, without verifying the secret."""
     return secret.rpartition(".")[0]
 
 
-# --- Deciders: the humans who made a decision
+# --- Deciders: the people who made a decision
 #
-# Records have the ids in ``decided_by_ids``, and also as one string in ``decided_by``.
+# Records store their IDs twice: as a list in ``decided_by_ids`` and as a joined string in ``decided_by``.
 
 Decided = rating_pb.StandingChange | events_pb.RatingRevised | transparency_pb.Review | transparency_pb.Decision
-# Separates the ids in the string. No id contains a comma or a space.
+# Separates the IDs in ``decided_by``. IDs never contain commas or spaces.
 SEPARATOR = ", "
 
 
 def set_deciders(record: Decided, names: Iterable[str]) -> None:
-    """Record the humans who made a decision, each once."""
+    """Record who made a decision, dropping duplicate IDs."""
     record.decided_by_ids[:] = dict.fromkeys(names)
     record.decided_by = SEPARATOR.join(record.decided_by_ids)

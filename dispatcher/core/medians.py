@@ -20,21 +20,21 @@ from geo.units import Floats
 # A group is a path: () is the whole market, (place,) a place in it, and (place, hour) an hour of that place.
 Group = tuple[int, ...]
 
-# How many of the latest observations the whole market keeps.
+# Number of recent observations kept for the market as a whole.
 MAX_MARKET_OBSERVATIONS = 200
-# How many each other group keeps.
+# Number of recent observations kept for every other group.
 MAX_GROUP_OBSERVATIONS = 30
-# Beyond this many groups, the one that was observed longest ago is dropped.
+# Above this many groups, the least recently updated one is evicted.
 MAX_GROUPS = 20_000
-# A group without observations has a spread as large as its estimate. This prior is worth so many observations.
+# Weight of the prior spread, in observations. With no observations, a group's spread equals its estimate.
 SPREAD_WEIGHT = 0.25
 
 
 def estimate_survival(exact: Floats, at_least: Floats) -> tuple[Floats, Floats]:
-    """Return the exact values in ascending order, and the share of all values above each, shape (n,) each.
+    """Return the sorted exact values and the estimated fraction of all values above each one, both of shape (n,).
 
-    Some values are only known to be ``at_least`` a bound. Each passes its weight on to the exact values above it
-    (Kaplan and Meier, 1958).
+    The values in ``at_least`` are only lower bounds (right-censored). The weight of each is redistributed to the exact
+    values above it (Kaplan and Meier, 1958).
 
     >>> estimate_survival(np.array([3.0, 1.0, 4.0]), at_least=np.array([2.0]))[1].tolist()
     [0.75, 0.375, 0.0]
@@ -45,7 +45,7 @@ def estimate_survival(exact: Floats, at_least: Floats) -> tuple[Floats, Floats]:
 
 
 class Observation(NamedTuple):
-    """A duration in seconds. ``is_bound``: the true duration is unknown, and at most this long (left-censored)."""
+    """A duration in seconds. If ``is_bound`` is true, it is only an upper bound on the true value (left-censored)."""
 
     seconds: int
     is_bound: bool = False
@@ -53,7 +53,7 @@ class Observation(NamedTuple):
 
 @dataclass(frozen=True)
 class Recent:
-    """The latest observations of a group as columns, the oldest first, and the time of the last one in microseconds."""
+    """A group's latest observations as parallel tuples, oldest first, and the newest one's time in microseconds."""
 
     seconds: tuple[int, ...] = ()
     bounds: tuple[bool, ...] = ()
@@ -61,7 +61,7 @@ class Recent:
 
     @cached_property
     def median_s(self) -> float:
-        """The median, by Kaplan-Meier if some observations are only upper bounds."""
+        """The median, estimated with Kaplan-Meier if some observations are only upper bounds."""
         if True not in self.bounds:
             return median(self.seconds)
 
@@ -69,10 +69,10 @@ class Recent:
         is_bound = np.array(self.bounds)
         # The estimator takes lower bounds, so negate the durations.
         negatives, share_below = estimate_survival(-seconds[~is_bound], -seconds[is_bound])
-        # If the median lies below all exact observations, take the least observation.
+        # If the median is below all exact observations, fall back to the smallest observation.
         descending: list[int] = [*(-negatives).tolist(), min(self.seconds)]
 
-        # The two differ if exactly half lies below a value.
+        # These differ only when exactly half of the distribution is below some value.
         upper_s = descending[np.count_nonzero(share_below > 0.5 + 1e-9)]
         lower_s = descending[np.count_nonzero(share_below > 0.5 - 1e-9)]
         return (lower_s + upper_s) / 2
@@ -80,10 +80,10 @@ class Recent:
 
 @dataclass(slots=True)
 class NestedMedians:
-    """Recent observations by group, in the order of their last use.
+    """Recent observations for each group, ordered from least to most recently updated.
 
-    For each depth of groups, ``weights`` says how many observations the estimate of the containing group is worth. The
-    first one is the weight of the prior.
+    ``weights`` gives, for each nesting depth, the weight of the parent group's estimate as a number of observations.
+    The first entry is the weight of the prior.
 
     >>> waits = NestedMedians(weights=(5, 1))
     >>> waits.add((7,), Observation(120), time_us=0)
@@ -95,16 +95,16 @@ class NestedMedians:
     groups: OrderedDict[Group, Recent] = field(default_factory=OrderedDict)
 
     def add(self, group: Group, observation: Observation, time_us: int, prior_s: float = 0.0) -> None:
-        """Count an observation for a group and for all groups that contain it.
+        """Add an observation to a group and all its ancestors.
 
-        In the market-wide group, an upper bound counts as an exact value: its own group's estimate, or the bound if
-        that is lower. Slow groups are observed later, so Kaplan-Meier across all groups would be biased low.
+        The market-wide group stores an upper bound as an exact value: the lower of the bound and the innermost group's
+        estimate. Slow groups are observed later, so Kaplan-Meier across all groups would be biased low.
 
         Args:
             group: The innermost group.
             observation: The duration, or its upper bound.
             time_us: The time of the observation.
-            prior_s: As for ``estimate_s``. It is needed only for an upper bound.
+            prior_s: See ``estimate_s``. Only used if the observation is an upper bound.
         """
         for depth in range(len(group), -1, -1):
             if group and not depth and observation.is_bound:
@@ -121,7 +121,7 @@ class NestedMedians:
             self.groups.popitem(last=False)
 
     def estimate_s(self, group: Group, prior_s: float) -> float:
-        """Return the expected seconds in a group. ``prior_s``: the estimate without any observation."""
+        """Return a group's expected duration in seconds. ``prior_s`` is the estimate when there is no data."""
         estimate_s = float(prior_s)
         for depth in range(len(group) + 1):
             recent = self.groups.get(group[:depth])
@@ -136,7 +136,7 @@ class NestedMedians:
         return estimate_s
 
     def spread_s(self, group: Group, estimate_s: float) -> float:
-        """Return the mean distance of a group's observations from an estimate.
+        """Return the mean absolute deviation of a group's observations from an estimate.
 
         Upper bounds above the estimate are ignored. A group that has only such bounds keeps the wide prior spread.
         """

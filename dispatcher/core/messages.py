@@ -17,7 +17,7 @@ Record = TypeVar("Record", bound=Message)
 
 
 def iter_submessages(record: Message) -> Iterator[Message]:
-    """Yield the messages that a message contains directly."""
+    """Yield a message's direct submessages."""
     for field, value in record.ListFields():
         if field.message_type is None:
             continue
@@ -28,18 +28,18 @@ def iter_submessages(record: Message) -> Iterator[Message]:
 
 
 def clear_fields(record: Message, names: Iterable[str]) -> None:
-    """Clear fields whose names are computed. For a fixed name, call ClearField, which mypy checks."""
+    """Clear fields whose names are only known at run time. For a literal name, use ClearField, which mypy checks."""
     for name in names:
         record.ClearField(name)
 
 
 def find_messages(record: Any, kind: type[Record]) -> list[Record]:
-    """Return the messages of one type that a message contains at any depth, itself included."""
+    """Return all messages of the given type at any depth in ``record``, including ``record`` itself."""
     return [message for _path, message in find_messages_with_paths(record, kind)]
 
 
 def find_messages_with_paths(record: Any, kind: type[Record], path: str = "") -> list[tuple[str, Record]]:
-    """Return the contained messages of one type, each after its path, such as ``spec.stops[0].place``."""
+    """Return (path, message) for each nested message of the given type. Paths look like ``spec.stops[0].place``."""
     matches = [(path[1:], record)] if record.DESCRIPTOR is kind.DESCRIPTOR else []
     for name, is_repeated in find_fields_towards(record.DESCRIPTOR, kind.DESCRIPTOR.full_name):
         if is_repeated:
@@ -52,7 +52,7 @@ def find_messages_with_paths(record: Any, kind: type[Record], path: str = "") ->
 
 @cache
 def find_fields_towards(descriptor: Descriptor, kind: str) -> tuple[tuple[str, bool], ...]:
-    """Return the fields whose messages are or contain a type: (name, whether the field is repeated)."""
+    """Return (name, is_repeated) for each field that has the given message type or contains it at any depth."""
     return tuple((field.name, field.is_repeated) for field in descriptor.fields if _leads_to(field, kind))
 
 
@@ -77,12 +77,12 @@ def copy_messages(records: Iterable[Record]) -> list[Record]:
 
 
 def get_descriptor(message: Message | type[Message]) -> Descriptor:
-    """Return a message's descriptor. The cast is safe: protobuf's two descriptor classes have equal attributes."""
+    """Return a message's descriptor. The cast is safe because both descriptor classes have the same attributes."""
     return cast(Descriptor, message.DESCRIPTOR)
 
 
 def resolve_path(message: Descriptor, path: str) -> list[FieldDescriptor]:
-    """Return the fields on a path such as ``stops.place.position``. Raises KeyError for an unknown field."""
+    """Return the fields along a path such as ``stops.place.position``. Raise KeyError for an unknown field."""
     fields = []
     for name in path.split("."):
         fields.append(message.fields_by_name[name])
@@ -91,7 +91,7 @@ def resolve_path(message: Descriptor, path: str) -> list[FieldDescriptor]:
 
 
 def walk_fields(*messages: Descriptor) -> Iterator[FieldDescriptor]:
-    """Yield every field of these message types and of all types that they contain, each once."""
+    """Yield every field of the given message types and their nested types, visiting each type once."""
     queue = list(messages)
     for message in queue:
         yield from message.fields
@@ -105,7 +105,7 @@ Value_co = TypeVar("Value_co", bound=int, covariant=True)
 
 
 class ContractEnum(Protocol[Value_co]):
-    """An enum of the contract, such as JobState."""
+    """A protobuf enum, such as JobState."""
 
     DESCRIPTOR: EnumDescriptor
 
@@ -113,45 +113,45 @@ class ContractEnum(Protocol[Value_co]):
 
 
 def value_name(enum: Any, value: int) -> str:
-    """Return the short name of one value. Raises KeyError for a number that the enum does not have."""
+    """Return an enum value's short name. Raise KeyError if the enum does not define the number."""
     return value_names(enum)[value]
 
 
 def name_or_number(enum: Any, value: int) -> str:
-    """Return the short name of a value, or the number as text if the enum does not have it."""
+    """Return an enum value's short name, or its number as a string if the enum does not define it."""
     return value_names(enum).get(value, str(value))
 
 
 def parse_enum_value(enum: ContractEnum[Value_co], name: str) -> Value_co:
-    """Return the value with a short name, in upper or lower case. Raises ValueError if there is none."""
+    """Look up an enum value by its short name, ignoring case. Raise ValueError if there is no such value."""
     return enum.Value(get_enum_prefix(enum.DESCRIPTOR) + name.upper())
 
 
 @cache
 def value_names(enum: Any) -> Mapping[int, str]:
-    """Return the short name of each value: for JobState, JOB_STATE_EN_ROUTE is "en_route"."""
+    """Map each enum value to its short name. For example, JOB_STATE_EN_ROUTE maps to "en_route"."""
     prefix = get_enum_prefix(enum.DESCRIPTOR)
     return {value: name.removeprefix(prefix).lower() for name, value in enum.items()}
 
 
 def get_enum_prefix(enum: EnumDescriptor) -> str:
-    """Return the common prefix of the names of an enum's values: JOB_STATE_ for JobState."""
+    """Return the prefix shared by an enum's value names, such as JOB_STATE_ for JobState."""
     snake_case = "".join(f"_{letter}" if letter.isupper() else letter.upper() for letter in enum.name)
     return snake_case.lstrip("_") + "_"
 
 
-# --- Comments of the contract
+# --- Schema comments
 
 
 @cache
 def load_comments() -> Mapping[str, str]:
-    """Return each comment by the full name of its message, field, enum, value, service or method."""
+    """Return the schema comments, keyed by the full name of the message, field, enum, value, service or method."""
     text = resources.files("gig.v1").joinpath("comments.json").read_text("utf-8-sig")
     return dict(json.loads(text))
 
 
 def require_unique_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Return a JSON object. Refuse a repeated key: a reader may see its first value, while a parser keeps the last."""
+    """Build a JSON object, rejecting duplicate keys: a person may read the first value but a parser keeps the last."""
     content = dict(pairs)
     if len(content) < len(pairs):
         raise ValueError("an object has the same key twice")

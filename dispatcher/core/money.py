@@ -7,7 +7,7 @@ from functools import lru_cache
 
 # --- Currencies
 
-# For codes that are not in the table: withdrawn currencies, and codes for testing.
+# Used for codes that are not in the table, such as withdrawn currencies and test codes.
 DEFAULT_DIGITS = 2
 _CODES = {
     0: "BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX UYI VND VUV XAF XOF XPF",
@@ -22,31 +22,31 @@ _CODES = {
     3: "BHD IQD JOD KWD LYD OMR TND",
     4: "CLF UYW",
 }
-# By currency code. Source: ISO 4217:2015, list one, as of 1 January 2026, without the codes that have no minor unit.
+# Decimal places by currency code. Source: ISO 4217:2015, list one, as of 1 January 2026, for codes with a minor unit.
 DIGITS: Mapping[str, int] = {code: digits for digits, codes in _CODES.items() for code in codes.split()}
-# Currencies that were withdrawn since 2012, all with DEFAULT_DIGITS. Recorded data can use them. Source: ISO 4217, list
-# three.
+# Currencies withdrawn since 2012, which may still appear in recorded data. All use DEFAULT_DIGITS.
+# Source: ISO 4217, list three.
 WITHDRAWN = frozenset(["ANG", "BGN", "CUC", "HRK", "LTL", "LVL", "MRO", "SLL", "STD", "VEF", "ZMK", "ZWL"])
 
 
 def is_currency(code: str) -> bool:
-    """Return whether a policy file can choose this code."""
+    """Return whether a currency code is allowed in a policy file."""
     return code in DIGITS or code in WITHDRAWN
 
 
 def get_currency_digits(currency_code: str) -> int:
-    """Return the digits after the decimal point of an amount: 2 for USD, 0 for JPY."""
+    """Return a currency's number of decimal places: 2 for USD, 0 for JPY."""
     return DIGITS.get(currency_code, DEFAULT_DIGITS)
 
 
 def get_minor_units_per_unit(currency_code: str) -> int:
-    """Return the minor units in one unit of a currency: 100 for USD, 1 for JPY."""
+    """Return the number of minor units per major unit: 100 for USD, 1 for JPY."""
     return int(10 ** get_currency_digits(currency_code))
 
 
 # --- Formatting
 
-# Symbols of CLDR for English. Other currencies are written with their code.
+# CLDR currency symbols for English. Other currencies are shown by their code.
 SYMBOLS = {
     "AUD": "A$",
     "BRL": "R$",
@@ -71,13 +71,13 @@ SYMBOLS = {
     "XOF": "F\u202fCFA",
     "XPF": "CFPF",
 }
-# A browser puts a no-break space between any other symbol and its number.
+# Symbols that directly precede the number. After any other symbol, browsers insert a no-break space.
 _SIGNS = "$¥€£₪₹₩₱₫"
 
 
-@lru_cache(maxsize=4096)  # policies have few different rates
+@lru_cache(maxsize=4096)  # policies have few distinct rates
 def format_money(minor_units: int, currency_code: str) -> str:
-    """Format an amount: 1240, "USD" becomes "$12.40"; 500, "JPY" becomes "¥500"; 985, "CHF" becomes "CHF 9.85"."""
+    """Format an amount in minor units: 1240 USD as "$12.40", 500 JPY as "¥500", 985 CHF as "CHF 9.85"."""
     digits = get_currency_digits(currency_code)
     units, rest = divmod(abs(minor_units), 10**digits)
     fraction = f".{rest:0{digits}d}" if digits else ""
@@ -88,7 +88,7 @@ def format_money(minor_units: int, currency_code: str) -> str:
 
 
 def format_rate(thousandths: int, currency_code: str) -> str:
-    """Format thousandths of a minor unit, with no more digits than needed: 58300, "USD" becomes "$0.583"."""
+    """Format a rate in thousandths of a minor unit, with extra decimals only if needed: 58300 USD as "$0.583"."""
     units, rest = divmod(thousandths, 1000)
     if not rest:
         return format_money(units, currency_code)

@@ -19,10 +19,10 @@ Reference = Callable[[Any], Any] | str
 
 
 class PluginError(Exception):
-    """A plug-in cannot be loaded, has raised an exception, or has returned a wrong result.
+    """A plugin failed to load, raised an exception or returned an invalid result.
 
-    The first argument names the plug-in and what went wrong. A second one is the text of the plug-in's own exception,
-    which a server does not log, because it may hold personal data.
+    The first argument identifies the plugin and the failure. The optional second argument is the message of the
+    plugin's own exception, which the server does not log because it may contain personal data.
     """
 
     def __str__(self) -> str:
@@ -31,11 +31,11 @@ class PluginError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Plugin:
-    """A user's function of one argument.
+    """A user-supplied function that takes one argument.
 
     Attributes:
-        kind: The name of a field of ``Plugins``.
-        name: Its name in messages and on the log.
+        kind: The name of the corresponding ``Plugins`` field.
+        name: The name used in error messages and in the event log.
     """
 
     kind: str
@@ -44,7 +44,7 @@ class Plugin:
 
     @classmethod
     def load(cls, kind: str, reference: Reference) -> Plugin:
-        """Return the plug-in of a function, or import it. Raises PluginError."""
+        """Create a plugin from a function or an import path. Raise PluginError if it cannot be loaded."""
         function = _import_function(kind, reference) if isinstance(reference, str) else reference
         if not callable(function):
             raise PluginError(f'the {kind} {reference!r} is not a function: give a function, or "module:function"')
@@ -53,15 +53,15 @@ class Plugin:
         return cls(kind, name, function)
 
     def call(self, argument: object, check: Callable[[Any], T], where: str) -> T:
-        """Call the function, and return its result as ``check`` converts it. A generator's result is a list.
+        """Call the function and pass its result through ``check``, first collecting any iterator into a list.
 
         Args:
             argument: The function's argument.
-            check: Converts the result. Raises TypeError or ValueError for a wrong one.
-            where: What the call is for, such as "round 12". Error messages include it.
+            check: Validates and converts the result, raising TypeError or ValueError if it is invalid.
+            where: Context for error messages, such as "round 12".
 
         Raises:
-            PluginError: The function has raised an exception, or has returned a wrong result.
+            PluginError: The function raised an exception or returned an invalid result.
         """
         has_returned = False
         try:
@@ -72,7 +72,7 @@ class Plugin:
             return check(result)
         except KeyboardInterrupt:
             raise
-        except BaseException as error:  # a user's function can raise anything, and so can the methods of its result
+        except BaseException as error:  # user code can raise anything, including from methods on its result
             plugin = f"the {self.kind} {self.name}"
             if has_returned and isinstance(error, TypeError | ValueError):
                 raise PluginError(f"{plugin} returned a wrong result for {where}: {error}") from None
@@ -81,7 +81,7 @@ class Plugin:
 
 @dataclass(frozen=True, slots=True)
 class Plugins:
-    """The plug-ins of a replay. None stands for the built-in function."""
+    """The plugins used in a replay. None selects the built-in implementation."""
 
     matcher: Plugin | None = None
     pricing: Plugin | None = None
@@ -90,7 +90,7 @@ class Plugins:
     behaviour: Plugin | None = None
 
     def list_active(self) -> list[Plugin]:
-        """Return the plug-ins that replace a built-in function."""
+        """Return the plugins that are set."""
         plugins = [getattr(self, kind) for kind in KINDS]
         return [plugin for plugin in plugins if plugin is not None]
 
@@ -100,7 +100,7 @@ NO_PLUGINS = Plugins()
 
 
 def _import_function(kind: str, reference: str) -> Any:
-    """Import "module:function" from the installed packages, or else from the working directory."""
+    """Import "module:function" from the installed packages, falling back to the working directory."""
     module_name, _, path = reference.partition(":")
     if module_name.endswith(".py") or not all(part.isidentifier() for part in f"{module_name}.{path}".split(".")):
         raise PluginError(f'the {kind} {reference!r}: write "module:function", such as "mine:nearest" for mine.py')
@@ -109,7 +109,7 @@ def _import_function(kind: str, reference: str) -> Any:
         sys.path.append(os.getcwd())
     try:
         module = import_module(module_name)
-    except (Exception, SystemExit) as error:  # a user's module can raise anything
+    except (Exception, SystemExit) as error:  # user code can raise anything on import
         if isinstance(error, ModuleNotFoundError) and f"{module_name}.".startswith(f"{error.name}."):
             raise PluginError(
                 f"the {kind} {reference}: no module {error.name} is installed or lies in {os.getcwd()}"
@@ -134,7 +134,7 @@ def _get_function_name(function: Callable[..., Any]) -> str:
 
 
 def _describe_error(error: BaseException) -> str:
-    """Return the class of an error, and the last line of the user's own file that it has passed."""
+    """Return an exception's type and the innermost traceback location in the user's own file."""
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename != __file__]
     frames = [frame for frame in frames if "importlib" not in frame.filename]
     if not frames:

@@ -17,10 +17,10 @@ from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1.types_pb2 import Reason, ReasonCode, ReasonValue
 
 Value: TypeAlias = ReasonValue
-# A reason, or a text that stays as it is.
+# A structured reason, or a string to show verbatim.
 Why: TypeAlias = Reason | str
 
-# The text field beside ``why``, by the name of the message.
+# The text field that accompanies ``why``, keyed by message name.
 TEXT_FIELDS = require_exhaustive(
     {
         "PriceLine": "rule",
@@ -46,23 +46,23 @@ TEXT_FIELDS = require_exhaustive(
 
 
 def build_reason(code: ReasonCode.ValueType, *values: Value) -> Reason:
-    """Return a reason. ``values``: in the order in which its English sentence uses them."""
+    """Build a reason. Pass ``values`` in the order in which they appear in the English sentence."""
     return Reason(code=code, values=values)
 
 
-@lru_cache(maxsize=4096)  # policies have few different rates
+@lru_cache(maxsize=4096)  # policies have few distinct rates
 def to_money_value(minor_units: int, currency_code: str) -> Value:
-    """Return an amount of money as a value. Do not change the result."""
+    """Wrap an amount of money as a reason argument. The result is cached, so do not modify it."""
     return Value(minor_units=minor_units, currency_code=currency_code)
 
 
 def nest_reason(why: Why) -> Value:
-    """Return a reason as a value of another one."""
+    """Wrap a reason so that it can be used as an argument of another reason."""
     return Value(name=why) if isinstance(why, str) else Value(reason=why)
 
 
 def get_why(record: Any) -> Why:
-    """Return the reason of a record, or else its text, which can be empty."""
+    """Return a record's structured reason, falling back to its text field, which may be empty."""
     why: Why = record.why
     if not record.why.code:
         why = getattr(record, TEXT_FIELDS[record.DESCRIPTOR.name])
@@ -70,7 +70,7 @@ def get_why(record: Any) -> Why:
 
 
 def set_why(record: Record, why: Why) -> Record:
-    """Give a reason or a text to a record that has neither, and return the record."""
+    """Set the structured reason or the text field on a record that has neither, and return the record."""
     holder: Any = record
     if isinstance(why, Reason):
         holder.why.CopyFrom(why)

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class Role(StrEnum):
-    """A person's role. Tokens, messages and the log hold its value as a plain string, so compare roles with ``==``."""
+    """A person's role. Tokens, messages and the log store it as a plain string, so compare roles with ``==``."""
 
     CLIENT = "client"
     COURIER = "courier"

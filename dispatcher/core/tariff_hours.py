@@ -6,10 +6,10 @@ from gig.v1 import policy_pb2 as policy_pb
 
 
 def is_timed(tariff: policy_pb.Tariff) -> bool:
-    """Return whether a tariff applies only at some hours or on some days."""
+    """Return whether a tariff is limited to certain hours or days."""
     return bool(tariff.from_hour or tariff.until_hour or tariff.weekdays or tariff.holidays)
 
 
 def get_hours(tariff: policy_pb.Tariff) -> tuple[str, str]:
-    """Return the local times at which a tariff begins and ends. They wrap midnight if the first is the later one."""
+    """Return a tariff's local start and end times. If the start is after the end, the range spans midnight."""
     return tariff.from_hour or "00:00", tariff.until_hour or "24:00"

@@ -18,12 +18,12 @@ from dispatcher.core.times import DAY_US, HOUR_US, SECOND, to_unix_us
 
 # --- Names
 
-# Names in time zone databases that are not places: the zone of the machine, and that of a machine without one.
+# Time zone database entries that are not real places: the machine's own zone, and the placeholder for an unset zone.
 _NO_PLACES = frozenset({"localtime", "Factory"})
 
 
 def parse_time_zone(field: str, name: str) -> ZoneInfo:
-    """Return a time zone. Raise InvalidField for ``field`` if there is no such zone."""
+    """Look up an IANA time zone. Raise InvalidField for ``field`` if the name is unknown."""
     if name not in _list_time_zones():
         raise InvalidField(
             field, f"must be an IANA time zone, for example {find_similar_zone(name) or 'America/New_York'}"
@@ -32,7 +32,7 @@ def parse_time_zone(field: str, name: str) -> ZoneInfo:
 
 
 def find_similar_zone(name: str) -> str:
-    """Return the zone that a name such as "new york" or "Europe/Berln" probably means, or ""."""
+    """Return the closest zone name to input such as "new york" or "Europe/Berln", or "" if nothing is close."""
     by_city = {zone.rpartition("/")[2].lower(): zone for zone in sorted(_list_time_zones()) if "/" in zone}
     city = name[:64].rpartition("/")[2].lower().replace(" ", "_")
     matches = get_close_matches(city, by_city, n=1, cutoff=0.8)
@@ -41,18 +41,17 @@ def find_similar_zone(name: str) -> str:
 
 @cache
 def _list_time_zones() -> frozenset[str]:
-    """Return the names of the IANA time zones."""
     return frozenset(available_timezones()) - _NO_PLACES
 
 
-# --- Rules on the log
+# --- Time zone rules in the log
 
-# The largest zones take about 4 kB.
+# The largest zone files are about 4 kB.
 _MAX_RULES_BYTES = 65_536
 
 
 class _LoggedZone(ZoneInfo):
-    """A time zone with rules from the log. Unlike other zones from files, it can be sent to another process."""
+    """A time zone whose rules come from the log. Unlike other zones loaded from a file, it can be pickled."""
 
     rules: bytes
 
@@ -61,7 +60,7 @@ class _LoggedZone(ZoneInfo):
 
 
 def read_zone_rules(name: str) -> bytes:
-    """Return the rules of a zone as ZoneInfo finds them on this machine, compressed. Empty if there is no such zone."""
+    """Return the compressed TZif file that ZoneInfo uses for a zone on this machine, or b"" for an unknown zone."""
     if not name or name not in _list_time_zones():
         return b""
 
@@ -74,13 +73,13 @@ def read_zone_rules(name: str) -> bytes:
 
 @lru_cache(maxsize=64)
 def load_logged_zone(name: str, rules: bytes) -> ZoneInfo:
-    """Return the zone with the rules that ``read_zone_rules`` returned. Raise ValueError if they are damaged."""
+    """Load a zone from the output of ``read_zone_rules``. Raise ValueError if the rules are corrupt."""
     reader = zlib.decompressobj()
     try:
         content = reader.decompress(rules, _MAX_RULES_BYTES)
     except zlib.error:
         content = b""
-    if not reader.eof or not content.endswith(b"\n"):  # without its last line, ZoneInfo reads a file forever
+    if not reader.eof or not content.endswith(b"\n"):  # ZoneInfo loops forever if the final newline is missing
         raise ValueError("the rules of the time zone are damaged")
 
     zone = _LoggedZone.from_file(BytesIO(content), name)
@@ -88,54 +87,54 @@ def load_logged_zone(name: str, rules: bytes) -> ZoneInfo:
     return zone
 
 
-# --- The local clock
+# --- Local time
 
-# Periods are counted from Monday, 5 January 1970, 00:00 on the local clock.
+# Periods are counted from Monday, 5 January 1970, 00:00 local time.
 FIRST_MONDAY_US = 4 * DAY_US
 
 
 def to_local_us(at_us: int, zone: tzinfo) -> int:
-    """Return what the local clock shows at a time, in microseconds since it showed 1 January 1970, 00:00."""
+    """Convert a market time to local wall-clock time, in microseconds since 1 January 1970, 00:00 local time."""
     offset = datetime.fromtimestamp(at_us // SECOND, zone).utcoffset() or timedelta()
     return at_us + int(offset.total_seconds()) * SECOND
 
 
 def to_local_day(at_us: int, zone: tzinfo) -> date:
-    """Return the local date."""
+    """Return the local date at the given time."""
     return datetime.fromtimestamp(at_us // SECOND, zone).date()
 
 
 def hour_of_day(at_us: int, zone: tzinfo) -> int:
-    """Return the local hour, 0 to 23."""
+    """Return the local hour at the given time, from 0 to 23."""
     return datetime.fromtimestamp(at_us // SECOND, zone).hour
 
 
 def hour_end_us(at_us: int, zone: tzinfo) -> int:
-    """Return the end of the local hour that contains a time."""
+    """Return the end of the local hour that contains the given time."""
     return at_us - to_local_us(at_us, zone) % HOUR_US + HOUR_US
 
 
 def day_start_us(day: date, zone: tzinfo) -> int:
-    """Return when a local day begins: at its first midnight, or when the clocks jump over midnight."""
+    """Return the start of a local day: its first midnight, or the clock change if that skips midnight."""
     return int(datetime.combine(day, time(), zone).timestamp()) * SECOND
 
 
 def find_period_around(at_us: int, length_us: int, zone: tzinfo, first_us: int = FIRST_MONDAY_US) -> tuple[int, int]:
-    """Return the start and the end of the period that contains a time. The end is always after that time.
+    """Return the start and end of the period that contains ``at_us``. The end is always later than ``at_us``.
 
-    Days and weeks end at local midnight, and a period is shorter or longer if the clocks change in it.
+    Days and weeks end at local midnight, so a period that includes a clock change is shorter or longer than usual.
 
     Args:
         at_us: A market time.
-        length_us: The length of a period on the local clock.
-        zone: The time zone of that clock.
-        first_us: What the local clock shows when one of the periods begins.
+        length_us: The period length, in local wall-clock time.
+        zone: The local time zone.
+        first_us: The local wall-clock start of any one period, to which the others are aligned.
     """
     clock_us = to_local_us(at_us, zone)
     elapsed_us = (clock_us - first_us) % length_us
     start = datetime(1970, 1, 1, tzinfo=zone) + timedelta(microseconds=clock_us - elapsed_us)
     end = start + timedelta(microseconds=length_us)
-    if to_unix_us(end) <= at_us:  # the clocks were set back, and show this time again
+    if to_unix_us(end) <= at_us:  # the clocks went back, so this local time occurs twice
         end = end.replace(fold=1)
 
     return min(to_unix_us(start), at_us), to_unix_us(end)

@@ -31,21 +31,21 @@ MICROSECOND = timedelta(microseconds=1)
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _WALL_EPOCH = EPOCH.replace(tzinfo=None)
 
-# First and last time, and the longest duration, in seconds and in microseconds.
+# Earliest time, latest time and maximum duration, in seconds and in microseconds.
 EARLIEST_S = -62_135_596_800
 LATEST_S = 253_402_300_799
 MAX_DURATION_S = 315_576_000_000
 EARLIEST_US = EARLIEST_S * SECOND
 LATEST_US = LATEST_S * SECOND + 999_999
 MAX_DURATION_US = MAX_DURATION_S * SECOND
-# Events happen from 1970 to 2199, in Unix seconds. Measures count every hour between two events, which would take
-# forever over millennia.
+# Event times must be in the years 1970 to 2199 (bounds in Unix seconds). Measures iterate over every hour between two
+# events, which would be far too slow across millennia.
 FIRST_EVENT_S = 0
 END_OF_EVENTS_S = 7_258_118_400
 
 
 def event_time_us(stamp: Timestamp) -> int:
-    """Return the microseconds of an event's time. Raise ValueError for a time before 1970 or after 2199."""
+    """Convert an event's timestamp to microseconds. Raise ValueError if it is before 1970 or after 2199."""
     seconds = stamp.seconds
     nanos = stamp.nanos
     if not (FIRST_EVENT_S <= seconds < END_OF_EVENTS_S and 0 <= nanos < 1_000_000_000):
@@ -54,14 +54,14 @@ def event_time_us(stamp: Timestamp) -> int:
 
 
 def timestamp(value_us: int) -> Timestamp:
-    """Return a time as a message, clamped to the range."""
+    """Convert microseconds to a Timestamp, clamped to the valid range."""
     stamp = Timestamp()
     set_time(stamp, value_us)
     return stamp
 
 
 def set_time(stamp: Timestamp, value_us: int) -> None:
-    """Write a time into an existing message, clamped to the range. Faster than copying ``timestamp``."""
+    """Set an existing Timestamp, clamped to the valid range. This is faster than copying from ``timestamp()``."""
     if not EARLIEST_US <= value_us <= LATEST_US:
         value_us = EARLIEST_US if value_us < EARLIEST_US else LATEST_US
     stamp.seconds = value_us // SECOND
@@ -69,7 +69,7 @@ def set_time(stamp: Timestamp, value_us: int) -> None:
 
 
 def set_duration(message: Duration, value_us: int) -> None:
-    """Write a duration into an existing message, clamped to the range."""
+    """Set an existing Duration, clamped to the valid range."""
     sign = -1 if value_us < 0 else 1
     length_us = sign * value_us if -MAX_DURATION_US <= value_us <= MAX_DURATION_US else MAX_DURATION_US
     message.seconds = sign * (length_us // SECOND)
@@ -77,14 +77,14 @@ def set_duration(message: Duration, value_us: int) -> None:
 
 
 def duration(value_us: int) -> Duration:
-    """Return a duration as a message, clamped to the range."""
+    """Convert microseconds to a Duration, clamped to the valid range."""
     message = Duration()
     set_duration(message, value_us)
     return message
 
 
 def timestamp_us(stamp: Timestamp) -> int:
-    """Return the microseconds of a Timestamp, clamped to the range."""
+    """Convert a Timestamp to microseconds, clamped to the valid range."""
     value_us = stamp.seconds * SECOND + stamp.nanos // 1000
     if EARLIEST_US <= value_us <= LATEST_US:
         return value_us
@@ -92,7 +92,7 @@ def timestamp_us(stamp: Timestamp) -> int:
 
 
 def duration_us(duration: Duration) -> int:
-    """Return the microseconds of a Duration, clamped to the range."""
+    """Convert a Duration to microseconds, clamped to the valid range."""
     value_us = duration.seconds * SECOND + duration.nanos // 1000
     if -MAX_DURATION_US <= value_us <= MAX_DURATION_US:
         return value_us
@@ -100,12 +100,12 @@ def duration_us(duration: Duration) -> int:
 
 
 def to_unix_us(time: datetime) -> int:
-    """Return a time in Unix microseconds. A time without a zone counts as UTC."""
+    """Convert a datetime to Unix microseconds. Naive datetimes are treated as UTC."""
     return (time - (EPOCH if time.tzinfo else _WALL_EPOCH)) // MICROSECOND
 
 
 def clamp_times(record: Record) -> Record:
-    """Return a copy of a message, in which all times and durations are in their range."""
+    """Return a copy of a message with every timestamp and duration clamped to the valid range."""
     copy = copy_message(record)
     _clamp(copy)
     return copy
@@ -123,7 +123,7 @@ def _clamp(record: Message) -> None:
 
 
 def round_us(value_us: float) -> int:
-    """Return a duration rounded to whole microseconds, clamped to the range. Raise ValueError for NaN."""
+    """Round a duration to whole microseconds, clamped to the valid range. Raise ValueError for NaN."""
     if -MAX_DURATION_US <= value_us <= MAX_DURATION_US:
         return round(value_us)
     if value_us != value_us:
@@ -133,40 +133,40 @@ def round_us(value_us: float) -> int:
 
 # --- When a reported step happened
 
-# Events that can hold ``occurred``.
+# Event types that have an ``occurred`` field.
 STEPS = get_bodies_with("occurred")
 
 
 def occurred_time(body: Any, event_time: Timestamp) -> Timestamp:
-    """Return when a step happened, from the body and the time of an event in STEPS."""
+    """Return when the step in a STEPS event body happened, defaulting to the event's own time."""
     return body.occurred.time if body.HasField("occurred") else event_time
 
 
 def occurred_us(body: Any, event_us: int) -> int:
-    """Return when a step happened, in Unix microseconds. Never later than the event, even on a damaged log."""
+    """Return when a step happened, in Unix microseconds, capped at the event time in case the log is corrupt."""
     if body.HasField("occurred"):
         return min(timestamp_us(body.occurred.time), event_us)
     return event_us
 
 
 def tap_us(occurred: events_pb.Occurred, report_us: int) -> int:
-    """Return the device's time of a step by the market's clock, in Unix microseconds. Never later than its report."""
+    """Return a step's device time in Unix microseconds, corrected for clock offset and capped at ``report_us``."""
     if not occurred.HasField("reported_time"):
         return report_us
     return min(timestamp_us(occurred.reported_time) + duration_us(occurred.clock_offset), report_us)
 
 
 def event_occurred_us(event: events_pb.Event, kind: str) -> int:
-    """Return when any event happened, in Unix microseconds. ``kind``: the name of its body."""
+    """Return when an event of any type happened, in Unix microseconds. ``kind`` is the name of its body field."""
     at_us = timestamp_us(event.time)
     return occurred_us(getattr(event, kind), at_us) if kind in STEPS else at_us
 
 
 def released_us(rating: rating_pb.Rating) -> int:
-    """Return when a rating took effect, in Unix microseconds. Its age counts from then."""
+    """Return when a rating took effect, in Unix microseconds. Its age is measured from this time."""
     return timestamp_us(rating.release_time if rating.HasField("release_time") else rating.rate_time)
 
 
 def known_end_us(job: job_pb.Job) -> int:
-    """Return when the end of a job was reported, in Unix microseconds."""
+    """Return when a job was reported as ended, in Unix microseconds."""
     return timestamp_us(job.end_report_time if job.HasField("end_report_time") else job.end_time)

@@ -6,7 +6,7 @@ from dispatcher.languages import N_
 
 
 class Alert(Enum):
-    """All that a push message says. It names no person and no place, because a locked screen shows it."""
+    """The full text of a push notification. It omits names and places because it appears on the lock screen."""
 
     OFFER = N_("You have a new offer")
     RESERVATION = N_("You can reserve a job")

@@ -54,17 +54,17 @@ def explain(
     policy: policy_pb.Policy,
     language: Language = ENGLISH,
 ) -> transparency_pb.Decision:
-    """Return the explanation of a decision about a person.
+    """Explain a decision that affects a person.
 
     Args:
-        event: The event that holds the decision.
-        decision_id: The id of the decision.
-        person_id: A person whom the decision concerns. If empty, the first such person.
-        policy: The policy in force, with the time zone and the time to contest a decision.
-        language: The language of the sentence and of the line items of fare and pay.
+        event: The event that records the decision.
+        decision_id: The decision's ID.
+        person_id: A person affected by the decision. If empty, the first affected person is used.
+        policy: The policy in force, which supplies the time zone and the time limit for contesting a decision.
+        language: The language for the summary sentence and for the fare and pay line items.
 
     Returns:
-        The decision with its inputs, rule and sentence. It can identify other people; ``privacy`` removes that data.
+        The decision with its inputs, rule and sentence. It may identify other people; use ``privacy`` to redact it.
     """
     key = next(
         key for key in find_decisions(event) if key.decision_id == decision_id and person_id in ("", key.person_id)
@@ -100,7 +100,7 @@ def _explain_price(
     body: events_pb.JobQuoted | events_pb.JobPlaced,
     language: Language,
 ) -> None:
-    """Explain the fare, or the surge in it, to the client."""
+    """Explain the fare, or its surge component, to the client."""
     job = body.job
     decision.policy_version = job.policy_version
     _add_input(decision, "trip_distance", job.trip_distance_metres, "m")
@@ -130,7 +130,7 @@ def _explain_offer(
     body: events_pb.OfferMade | events_pb.ReservationOffered,
     language: Language,
 ) -> None:
-    """Explain an offer, its pay, or the surge in it, to the courier."""
+    """Explain an offer, its pay or its surge component to the courier."""
     offer = body.offer
     decision.policy_version = offer.policy_version
 
@@ -159,7 +159,7 @@ def _explain_courier_choice(decision: transparency_pb.Decision, offer: offer_pb.
         decision.sentence = language.gettext(sentences.RESERVED)
         return
 
-    # The courier had accepted the job and lost it while their phone was silent. They get it back for reporting work.
+    # The courier lost this job while their phone was silent, and got it back by reporting work on it.
     if offer.HasField("first_accept_time"):
         decision.rule = "a late report"
         decision.sentence = language.gettext(sentences.RESUMED)
@@ -169,7 +169,7 @@ def _explain_courier_choice(decision: transparency_pb.Decision, offer: offer_pb.
     _add_input(decision, "pickup_distance", offer.pickup_distance_metres, "m")
     _add_input(decision, "couriers_considered", offer.reason.couriers_considered, "couriers")
     _add_input(decision, "couriers_eligible", offer.reason.couriers_eligible, "couriers")
-    if offer.pay.minor_units:  # a courier who is paid by the hour has none
+    if offer.pay.minor_units:  # zero for hourly-paid couriers
         _add_amount(decision, "pay", offer.pay.minor_units, offer.pay.currency_code)
 
     decision.decider = transparency_pb.DECIDER_SOLVER
@@ -180,7 +180,7 @@ def _explain_courier_choice(decision: transparency_pb.Decision, offer: offer_pb.
 def _explain_offered_pay(
     decision: transparency_pb.Decision, key: DecisionKey, offer: offer_pb.Offer, language: Language
 ) -> None:
-    """Explain the pay for one job of an offer, or the surge in it."""
+    """Explain the pay for one job in an offer, or its surge component."""
     job = next(job for job in offer.jobs if job.job_id == key.job_id)
     decision.pay.CopyFrom(job.pay)
     decision.policy_version = job.policy_version or offer.policy_version
@@ -199,7 +199,7 @@ def _explain_offered_pay(
 
 
 def _get_offer_rule(offer: offer_pb.Offer) -> str:
-    """Return how the courier of an offer was chosen. Reservation offers are made outside matching rounds."""
+    """Return the rule that selected an offer's courier. Reservation offers are made outside matching rounds."""
     if offer.reason.matcher:
         return "the operator's own algorithm"
     if offer.round_sequence:
@@ -210,7 +210,7 @@ def _get_offer_rule(offer: offer_pb.Offer) -> str:
 def _explain_reservation_end(
     decision: transparency_pb.Decision, key: DecisionKey, body: events_pb.ReservationEnded, language: Language
 ) -> None:
-    if body.postings.legs:  # the job was cancelled or changed late, with a fee or a compensation
+    if body.postings.legs:  # a late cancellation or change incurred a fee or compensation
         amount = _add_net_amount(decision, key.person_id, body.postings)
         decision.rule = "cancellations"
         decision.sentence = sentences.explain_late_reservation_end(body, amount, language)
@@ -233,14 +233,14 @@ def _explain_postponement(
 def _explain_not_offered(
     decision: transparency_pb.Decision, key: DecisionKey, offer: offer_pb.Offer, language: Language
 ) -> None:
-    """Explain to a courier who was compared why they were not chosen, without naming the other courier."""
+    """Explain to an unsuccessful candidate why they were not chosen, without identifying the chosen courier."""
     decision.decider = transparency_pb.DECIDER_SOLVER
     decision.rule = _get_offer_rule(offer)
 
     alternative = next(other for other in offer.reason.alternatives if other.courier_id == key.person_id)
     _add_input(decision, "pickup_duration", alternative.pickup_duration.seconds, "s")
 
-    # Costs are stored in thousandths of a second.
+    # Costs are stored in milliseconds.
     _add_input(decision, "cost", alternative.cost / 1000, "s")
     _add_input(decision, "cost_of_the_chosen", offer.reason.cost / 1000, "s")
     for term in alternative.terms:
@@ -251,7 +251,7 @@ def _explain_not_offered(
 
 
 def _label_terms(decision: transparency_pb.Decision, terms: Iterable[offer_pb.CostTerm], language: Language) -> None:
-    """Add the words for cost terms. An upgraded log can have terms that rounds no longer use."""
+    """Add display labels for cost terms. An upgraded log may contain obsolete terms, which are skipped."""
     for term in terms:
         if term.name in COST_TERMS:
             decision.term_labels.add(name=term.name, label=language.gettext(COST_TERMS[term.name].words))
@@ -407,7 +407,7 @@ def _explain_intervention(
     decision.rule = "an operator's decision"
     decision.intervention.CopyFrom(body.intervention)
 
-    # Neither side of a job learns the other's id. The client does not see what the courier agreed to.
+    # Hide each party's ID from the other, and hide from the client what the courier agreed to.
     about_courier = key.person_id == body.intervention.courier_id
     if about_courier:
         decision.intervention.ClearField("client_id")
@@ -467,7 +467,7 @@ def _add_input(decision: transparency_pb.Decision, name: str, value: float, unit
 
 
 def _add_net_amount(decision: transparency_pb.Decision, person_id: str, postings: types_pb.Postings) -> int:
-    """Add what the person gains by the postings, or loses if negative, and return it in minor units."""
+    """Add the person's net amount in the postings as an input, and return it in minor units (negative if they pay)."""
     amount = sum(leg.minor_units for leg in postings.legs if leg.holder_id == person_id)
     _add_amount(decision, "amount", amount, postings.currency_code)
     return amount

@@ -40,7 +40,7 @@ def describe_effects(events: Iterable[events_pb.Event], narrator: Narrator) -> l
 
 
 def _describe_payments(body: Any, narrator: Narrator) -> str:
-    """Return who pays and gets what by the event, or an empty string."""
+    """Describe what each person pays or receives in an event. Return an empty string if no money moves."""
     postings = getattr(body, "postings", None)
     if postings is None:
         return ""

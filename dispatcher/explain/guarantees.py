@@ -15,7 +15,7 @@ from dispatcher.pricing.terms import LONG_SHIFT_US, QUIET_S
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# Units of a pay period: the length in seconds, and the wording for one unit and for several.
+# Pay period units: (length in seconds, singular wording, plural wording).
 _PERIOD_UNITS = (
     (604_800, N_("Every week"), N_("Every {count} weeks")),
     (86_400, N_("Every day"), N_("Every {count} days")),
@@ -33,12 +33,12 @@ _PAY_PERIOD_MESSAGES = {
 
 
 def describe_guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, today: str = "") -> Iterator[str]:
-    """Yield a sentence for each pay floor that can add to a courier's pay, and for each change of its rates.
+    """Yield a sentence for each pay floor that can top up a courier's pay, and for each change in its rates.
 
     Args:
-        policy: The policy with the pay floors.
+        policy: The policy that defines the pay floors.
         language: The language of the sentences.
-        today: A day (ISO 8601), to leave out the rates that were replaced by then.
+        today: An ISO 8601 date. Rates that have been superseded by this date are omitted.
     """
     for floor in policy.floors:
         had_rates = False
@@ -47,7 +47,7 @@ def describe_guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, 
             if not rates:
                 if not had_rates:
                     continue
-                # After a rate above 0, a rate of 0 is a change too.
+                # Report a zero rate if it replaces a non-zero one.
                 rates = language.gettext(
                     "{amount} for each hour", amount=format_amount(0, policy.currency_code, language)
                 )
@@ -72,10 +72,10 @@ def describe_guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, 
 
 
 def describe_doubtful_rates(policy: policy_pb.Policy, today: str) -> str:
-    """Tell operators which rates are expired or unconfirmed on a day (ISO 8601), and how to enter the right ones.
+    """Build an operator warning about rates that are expired or unconfirmed on ``today`` (an ISO 8601 date).
 
     Returns:
-        English sentences, or an empty string if no rate is in doubt.
+        The warning in English, with instructions for updating the rates, or an empty string if there are no such rates.
     """
     sentences = []
     new_rows = []
@@ -106,7 +106,7 @@ def describe_doubtful_rates(policy: policy_pb.Policy, today: str) -> str:
 
 
 def describe_wage(wage: int, currency: str, language: Language = ENGLISH) -> list[str]:
-    """Return the terms of a courier who is paid by the hour; none for a wage of 0. ``wage``: minor units."""
+    """Describe an hourly-paid courier's terms. ``wage`` is in minor units, and a wage of 0 gives an empty list."""
     if not wage:
         return []
 
@@ -115,7 +115,7 @@ def describe_wage(wage: int, currency: str, language: Language = ENGLISH) -> lis
 
 
 def describe_wage_rules(language: Language) -> list[str]:
-    """Return the terms that all couriers with an hourly wage share."""
+    """Describe the terms that apply to all hourly-paid couriers."""
     messages = (
         N_("Jobs pay nothing more, except tips and expenses. Missing positions never hold your wages."),
         N_(
@@ -128,9 +128,9 @@ def describe_wage_rules(language: Language) -> list[str]:
 
 
 def describe_earnings_comparison(policy: policy_pb.Policy, per_hour: int, language: Language = ENGLISH) -> str:
-    """Return the sentence about the hourly amount with which the measures compare earnings; empty for 0.
+    """Describe the hourly benchmark that the measures compare earnings against.
 
-    ``per_hour`` is in minor units.
+    ``per_hour`` is in minor units. If it is 0, the result is an empty string.
     """
     if not per_hour:
         return ""
@@ -143,7 +143,7 @@ def describe_earnings_comparison(policy: policy_pb.Policy, per_hour: int, langua
 
 
 def _format_rates(terms: floors.Terms, currency: str, language: Language) -> str:
-    """Return the rates of a pay floor as a phrase, or an empty string if all are 0."""
+    """Format a pay floor's rates as a phrase, or return an empty string if they are all 0."""
     hourly = format_amount(terms.per_hour, currency, language)
     if terms.share_basis_points != BASIS_POINTS:
         share = quantities.format_percent(terms.share_basis_points / 100, language)

@@ -29,22 +29,22 @@ SHIFT = transparency_pb.DECISION_KIND_SHIFT
 
 
 class DecisionKey(NamedTuple):
-    """A decision, and one of the people whom it concerns.
+    """A decision paired with one of the people it affects.
 
-    A decision about several people has a key for each of them, with the same ``decision_id``. For example, the price of
-    a job concerns the client and every courier who gets an offer of the job.
+    A decision that affects several people has one key per person, all with the same ``decision_id``. For example, a
+    job's price affects the client and every courier who is offered the job.
     """
 
     person_id: str
     decision_id: str
     kind: transparency_pb.DecisionKind.ValueType
     job_id: str = ""
-    # Whether the person was compared with others for an offer and not chosen.
+    # Whether the person was a candidate for the offer but was not chosen.
     compared: bool = False
 
 
 def find_decisions(event: events_pb.Event) -> list[DecisionKey]:
-    """Return the decisions of an event, in the order in which they were made."""
+    """Return the decisions recorded in an event, in the order they were made."""
     body_name = event.WhichOneof("body") or ""
     find = _FINDERS.get(body_name)
     if find is None:
@@ -65,7 +65,7 @@ def _find_in_placement(body: events_pb.JobPlaced) -> Iterator[DecisionKey]:
 
 
 def _get_surge_id(job: job_pb.Job | offer_pb.OfferedJob) -> str:
-    """Return the id of the surge decision. A job has none of its own after a change of its multiplier."""
+    """Return the surge decision's ID, deriving one from the job ID if a change of multiplier left the job with none."""
     return job.surge_decision_id or f"surge:{job.job_id}"
 
 
@@ -84,7 +84,7 @@ def _find_in_offer(body: events_pb.OfferMade | events_pb.ReservationOffered) -> 
 
 
 def _find_in_reservation_end(body: events_pb.ReservationEnded) -> Iterator[DecisionKey]:
-    if body.postings.legs:  # a fee or a compensation
+    if body.postings.legs:  # a fee or compensation
         yield from _find_in_cancellation(body)
     elif body.decision_id:  # otherwise the courier or the client decided
         yield DecisionKey(body.courier_id, body.decision_id, OFFER, body.job_id)
@@ -93,7 +93,7 @@ def _find_in_reservation_end(body: events_pb.ReservationEnded) -> Iterator[Decis
 def _find_in_cancellation(
     body: events_pb.JobCancelled | events_pb.JobReleased | events_pb.ReservationEnded,
 ) -> Iterator[DecisionKey]:
-    """Yield a decision for each person who pays, gets or is denied money because of a cancellation."""
+    """Yield a decision for each person who pays, receives or is denied money because of a cancellation."""
     people = dict.fromkeys(leg.holder_id for leg in body.postings.legs if leg.holder_id)
     if isinstance(body, events_pb.JobCancelled) and body.came_no_nearer:
         people[body.courier_id] = None
@@ -102,7 +102,7 @@ def _find_in_cancellation(
 
 
 def _find_in_failure(body: events_pb.JobFailed) -> Iterator[DecisionKey]:
-    """Yield a decision for the courier and a paying client, if a job failed after served stops or lost contact."""
+    """Yield a decision for the courier and any paying client when a job fails partway or after contact is lost."""
     if not body.decision_id:
         return
 
@@ -154,7 +154,7 @@ def _find_in_quoted_change(body: events_pb.ChangeQuoted) -> Iterator[DecisionKey
 
 
 def _find_in_accepted_change(body: events_pb.ChangeAccepted) -> Iterator[DecisionKey]:
-    """Yield the decision for the courier who is asked. The price was decided with the quote."""
+    """Yield a decision for the courier asked to approve the change. The price was already decided with the quote."""
     if body.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
         yield DecisionKey(body.change.courier_id, body.change.change_id, CHANGE, body.change.job_id)
 

@@ -21,7 +21,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
-# The placeholders for people, each with its words for a known and for an unknown person.
+# Placeholders that refer to people, each with the wording for a known and an unknown person.
 _ROLES = {
     Role.CLIENT: (N_("client {name}"), N_("a client")),
     Role.COURIER: (N_("courier {name}"), N_("a courier")),
@@ -31,15 +31,15 @@ _ROLES = {
 
 
 class Narrator:
-    """Fills the placeholders of sentences.
+    """Renders translated messages and fills in their placeholders.
 
     Args:
         market: The source of names, job numbers, the currency and the time zone.
-        language: The language of the sentences.
-        past_job: A job that the market may no longer have in memory.
+        language: The output language.
+        past_job: A job that may no longer be in the market's memory.
 
     Attributes:
-        ids: The people whom the sentences have named, in order, so that access to their data is logged.
+        ids: The IDs of the people mentioned so far, in order, so that access to their data can be logged.
     """
 
     def __init__(self, market: Market, language: Language = ENGLISH, past_job: job_pb.Job | None = None) -> None:
@@ -49,11 +49,11 @@ class Narrator:
         self._past_job = past_job
 
     def gettext(self, message: str, /, **values: Any) -> str:
-        """Return a message in the language. Values without a placeholder are ignored.
+        """Translate a message and fill in its placeholders. Values without a matching placeholder are ignored.
 
-        ``{client}``, ``{courier}``, ``{operator}``, ``{person}`` and ``{job}`` take ids. Other placeholders take a
-        Timestamp, a Duration, Money, or a finished text. Avoid ``{person}`` as the first word: it can be an id, which
-        capitalising the sentence would change.
+        ``{client}``, ``{courier}``, ``{operator}``, ``{person}`` and ``{job}`` take IDs. Other placeholders take a
+        Timestamp, Duration, Money or preformatted string. Do not start a message with ``{person}``: it may render as
+        an ID, which capitalising the sentence would alter.
         """
         texts = {key: self._format_value(key, value) for key, value in values.items() if f"{{{key}}}" in message}
         return self.language.gettext(message, **texts)
@@ -70,7 +70,7 @@ class Narrator:
         return self.name_job(value) if key == "job" else value
 
     def name_person(self, person_id: str, role: str = "person") -> str:
-        """Name somebody by role and display name: "courier Bo". Operators and people without a name show their id."""
+        """Return a role and display name, such as "courier Bo". Operators and unnamed people are shown by ID."""
         named_message, anonymous_message = _ROLES[role]
         if not person_id:
             return self.language.gettext(anonymous_message)
@@ -81,23 +81,23 @@ class Narrator:
             name = queries.profile(self._market, person_id).display_name or person_id
 
         first_word = name.casefold().partition(" ")[0]
-        if first_word == role:  # such as "Courier 12", or the id "operator"
+        if first_word == role:  # such as "Courier 12", or the ID "operator"
             return name
         return self.language.gettext(named_message, name=name)
 
     def name_people(self, ids: Iterable[str]) -> str:
-        """Name several people whose roles do not matter."""
+        """Return a comma-separated list of people's names, without their roles."""
         return ", ".join(map(self.name_person, ids)) or self.name_person("")
 
     def name_job(self, job_id: str) -> str:
-        """Name a job by its number, "#42", or by its id if the number is unknown."""
+        """Return a job's number, such as "#42", or its ID if the number is unknown."""
         job = queries.jobs(self._market).get(job_id) or self._past_job
         if job and job.job_id == job_id and job.number:
             return f"#{job.number}"
         return job_id
 
     def name_jobs(self, ids: Iterable[str]) -> str:
-        """Name several jobs."""
+        """Return a comma-separated list of jobs, each formatted by ``name_job``."""
         return ", ".join(map(self.name_job, ids))
 
     def format_money(self, minor_units: int, currency_code: str = "") -> str:
@@ -105,7 +105,7 @@ class Narrator:
         return format_amount(minor_units, currency_code or queries.policy(self._market).currency_code, self.language)
 
     def describe_payment(self, who: str, minor_units: int, currency_code: str) -> str:
-        """Say what a named person gets, or pays if the amount is negative. The text has no full stop."""
+        """Describe what ``who`` receives, or pays if the amount is negative. The result has no full stop."""
         message = N_("{who} pays {amount}") if minor_units < 0 else N_("{who} gets {amount}")
         return self.gettext(message, who=who, amount=self.format_money(abs(minor_units), currency_code))
 
@@ -114,11 +114,11 @@ class Narrator:
         return format_exact_km(metres, self.language)
 
     def format_choice(self, enum: Any, number: int) -> str:
-        """Translate the value of an enum that ``dispatcher.languages.vocabulary`` lists."""
+        """Translate a value of one of the enums listed in ``dispatcher.languages.vocabulary``."""
         return self.language.gettext(format_choice(enum, number))
 
     def describe_violations(self, intervention: transparency_pb.Intervention) -> str:
-        """List the constraints that the plan of an intervention breaks, each after its job."""
+        """List the constraints that an intervention's plan violates, each prefixed with its job."""
         copy = copy_message(intervention)
         for value in find_messages(copy, Value):
             if value.job_id:
@@ -129,16 +129,16 @@ class Narrator:
 
 
 def capitalise(sentence: str) -> str:
-    """Return a sentence with a capital as its first letter."""
+    """Capitalise the first letter of a sentence, leaving the rest unchanged."""
     return sentence[:1].upper() + sentence[1:]
 
 
-# Returns the sentences about the body of an event.
+# A function that describes an event body in one or more sentences.
 Describe = Callable[[Any, Narrator], str]
 
 
 def describe_as(message: str) -> Describe:
-    """Return a function that describes an event with one message. Its body fills ``{courier}`` and ``{job}``."""
+    """Return a function that renders ``message``, filling in ``{courier}`` and ``{job}`` from the event body."""
 
     def describe(body: Any, narrator: Narrator) -> str:
         return narrator.gettext(message, courier=getattr(body, "courier_id", ""), job=getattr(body, "job_id", ""))

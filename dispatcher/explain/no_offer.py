@@ -29,7 +29,7 @@ from matching.problem import Problem
 from matching.solve.candidates import find_eligible_pairs
 from matching.solve.round import hash_candidates, prepare, solve
 
-# Limit of listed rounds. A job that waits long can have hundreds.
+# Maximum number of rounds listed in a response. A job with a long wait can go through hundreds.
 MAX_LISTED_ROUNDS = 50
 
 STALE_POSITION = FILTERS[EligibilityFilter.POSITION].why_no_offer
@@ -41,23 +41,23 @@ PLANNED_FOR_ANOTHER = N_("You were compared, but the job was planned for another
 
 @dataclass(slots=True, kw_only=True)
 class Reruns:
-    """Computes rounds again from the log. Apply each event and call ``after_event``, then build the response."""
+    """Reruns matching rounds from the log. Call ``after_event`` after applying each event, then ``build_response``."""
 
     job_id: str
     courier_id: str
     results: list[transparency_pb.NoOffer] = field(default_factory=list)
-    # Sequences of the rounds that offered the job to the courier, by offer.
+    # Sequence numbers of the rounds that offered the job to the courier, keyed by offer ID.
     offered: dict[str, int] = field(default_factory=dict)
-    # Sequences of the rounds in ``offered`` whose job another courier accepted first.
+    # Sequence numbers of the rounds in ``offered`` where another courier accepted the job first.
     taken: set[int] = field(default_factory=set)
-    # Sequences of the rounds without the job, because it had an open offer.
+    # Sequence numbers of the rounds that skipped the job because it had an open offer.
     under_offer: set[int] = field(default_factory=set)
 
     def after_event(self, market: Market, event: events_pb.Event, round_event: events_pb.Event | None) -> None:
-        """Compute the round that was opened on the current state, if any.
+        """Track offers to the courier, and rerun the round that was opened on the current state, if any.
 
         Args:
-            market: The market after ``event``.
+            market: The market after ``event`` was applied.
             event: The event just applied.
             round_event: The event that settled the round, or None if no round was opened on this state.
         """
@@ -74,7 +74,7 @@ class Reruns:
             self.results.append(self._rerun(market, round_event))
 
     def build_response(self) -> transparency_pb.ExplainNoOfferResponse:
-        """Return a sentence about all rounds, and the last rounds one by one."""
+        """Return a summary of all rounds, plus individual results for the most recent ones."""
         for result in self.results:
             if result.round_sequence in self.offered.values():
                 result.sentence = "The job was offered to you."
@@ -185,7 +185,7 @@ class Reruns:
         positions: PositionDelta,
         courier_number: int,
     ) -> None:
-        """Fill in why the plan of booked work has not offered the job to a courier of the round."""
+        """Fill in ``result`` with the reason why a booking was not offered to a courier who was in the round."""
         runs = queries.planned_runs(market) | {run.courier_number: run for run in body.changed_runs}
         planned_numbers = [number for number, run in runs.items() if self.job_id in run.job_ids]
         if courier_number in planned_numbers:
@@ -203,14 +203,14 @@ class Reruns:
 
 
 def _recompute(matching_round: Round, body: events_pb.RoundSettled) -> tuple[Candidates, bool]:
-    """Return the candidates of a round, and whether they, the assigned couriers and the plan are as on the log."""
+    """Recompute a round. Return its candidates and whether the candidates, assignments and plan match the log."""
     if body.status == events_pb.ROUND_STATUS_FALLBACK:
-        # The log does not say at which stage the solver failed.
+        # The log does not record the stage at which the solver failed.
         candidates = find_eligible_pairs(matching_round.problem)
         return candidates, hash_candidates(candidates) == body.eligible_digest
 
     if body.matcher:
-        # A plug-in's code is not on the log, so only its input can be computed again.
+        # A plugin's code is not in the log, so only its input can be recomputed.
         prepared = prepare(matching_round.problem)
         return prepared.candidates, prepared.digest == body.eligible_digest
 
@@ -263,7 +263,7 @@ def _explain_unavailable(market: Market, courier_id: str, body: events_pb.RoundS
 
 
 def _find_cheapest_edge(candidates: Candidates, job_index: int, courier_index: int) -> int | None:
-    """Return the cheapest edge of a job and a courier, alone or with other jobs."""
+    """Return the index of the cheapest edge that assigns the job to the courier, alone or in a bundle, or None."""
     has_job = (candidates.jobs == job_index).any(axis=1)
     edges: Ints = np.flatnonzero((candidates.courier == courier_index) & has_job)
     if not edges.size:
@@ -272,9 +272,9 @@ def _find_cheapest_edge(candidates: Candidates, job_index: int, courier_index: i
 
 
 def _find_removing_filter(pair_problem: Problem, removed_counts: Ints) -> EligibilityFilter:
-    """Return the filter that removed the courier, given how many couriers each filter removed in the round.
+    """Return the filter that excluded the courier, given how many couriers each filter excluded in the round.
 
-    If the courier alone passes every filter, the cause is the queue of a zone, the time limit, or nearer couriers.
+    If the courier passes every filter in isolation, the cause is a zone queue, the time limit or nearer couriers.
     """
     removed_alone = find_eligible_pairs(pair_problem).removed[0]
     if removed_alone.any():
@@ -293,7 +293,7 @@ def _explain_not_chosen(
     courier_number: int,
     result: transparency_pb.NoOffer,
 ) -> str:
-    """Explain why a courier who was compared did not get the job."""
+    """Explain why a courier who was a candidate did not get the job."""
     chosen_number = body.assigned_numbers[job_index]
     if chosen_number == courier_number:
         if any(proposal.courier_number == courier_number for proposal in body.proposals):

@@ -39,13 +39,13 @@ from ratings.book import compute_margin
 def build_short_notice(
     policy: policy_pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False, today: str = ""
 ) -> list[str]:
-    """Return the notice as short paragraphs, one for each topic.
+    """Return the notice as short paragraphs, one per topic.
 
     Args:
-        policy: The policy, with its defaults.
+        policy: The policy, with its defaults filled in.
         language: The language of the notice.
-        is_mixed: Whether to describe both pay by the hour and pay by the job.
-        today: A day (ISO 8601), to leave out the rates that were replaced by then.
+        is_mixed: Whether to describe both hourly and per-job pay.
+        today: An ISO 8601 date. Rates that have been superseded by this date are omitted.
     """
     return [" ".join(sentences) for sentences in _build_topics(policy, language, is_mixed, today)]
 
@@ -58,7 +58,7 @@ def find_changed_sentences(
     is_mixed: bool = False,
     today: str = "",
 ) -> tuple[list[str], list[str]]:
-    """Return the sentences of the short and the full notice that no longer hold, and those that are new."""
+    """Return the sentences that a policy change removes from and adds to the short and full notices."""
     old = _list_all_sentences(before, language, is_mixed, today)
     new = _list_all_sentences(after, language, is_mixed, today)
 
@@ -76,7 +76,7 @@ def _list_all_sentences(policy: policy_pb.Policy, language: Language, is_mixed: 
 
 
 def _build_topics(policy: policy_pb.Policy, language: Language, is_mixed: bool, today: str = "") -> list[list[str]]:
-    """Return the sentences of the short notice, by topic."""
+    """Return the short notice's sentences, grouped by topic."""
     automated_decisions = N_(
         "The system decides by itself who gets an offer, what a job pays, who is at fault for a cancellation, and "
         "which ratings count."
@@ -216,7 +216,7 @@ def _describe_adaptive_reach(matching: policy_pb.MatchingPolicy, language: Langu
 
 
 def describe_cost_rules(policy: policy_pb.Policy, language: Language = ENGLISH, today: str = "") -> list[str]:
-    """Return the costs that the short notice leaves out, and the conditions under which its terms count."""
+    """Describe the matching costs that the short notice omits, and the conditions under which cost terms apply."""
     if policy.matching.matcher or policy.matching.solver == policy_pb.SOLVER_GREEDY_NEAREST:
         return []
 
@@ -269,7 +269,7 @@ def _describe_declining(policy: policy_pb.Policy, language: Language) -> Iterato
 
 
 def describe_offer_rules(policy: policy_pb.Policy, language: Language = ENGLISH) -> list[str]:
-    """Return the rules about offers that the short notice leaves out: waves, repeated offers and queue zones."""
+    """Describe the offer rules that the short notice omits: waves, repeat offers and queue zones."""
     offers = policy.offers
     queues = policy.queues
     sentences = []
@@ -378,7 +378,7 @@ def _describe_tariff(tariff: policy_pb.Tariff, policy: policy_pb.Policy, languag
 
 
 def _describe_times(tariff: policy_pb.Tariff, kind: str, language: Language) -> str:
-    """Say when a tariff with a name applies."""
+    """Describe when a named or timed tariff applies."""
     days = [language.date(date.fromisocalendar(2001, 1, weekday), "EEEE") for weekday in tariff.weekdays]
     days += [language.date(date.fromisoformat(day)) for day in tariff.holidays]
     start, end = get_hours(tariff)
@@ -399,7 +399,7 @@ def _describe_waiting_start(tariff: policy_pb.Tariff, language: Language) -> str
 
 
 def describe_pay_rules(policy: policy_pb.Policy, language: Language = ENGLISH, *, is_mixed: bool = False) -> list[str]:
-    """Return the rules about pay that the short notice leaves out: expenses, surge and what counts as waiting."""
+    """Describe the pay rules that the short notice omits: expenses, surge and what counts as waiting."""
     sentences = [
         language.gettext(
             "Expenses of the kind “{kind}” are refunded up to {amount} for each job.",
@@ -432,7 +432,7 @@ def _list_zone_prices(tariff: policy_pb.Tariff, language: Language, *, flat: boo
 
 
 def _list_extras(tariff: policy_pb.Tariff, language: Language) -> list[tuple[int, str]]:
-    """Return the amount of each surcharge and distance band, and when it applies."""
+    """Return (amount, condition) for each surcharge and distance band."""
     extras = _list_zone_prices(tariff, language, flat=False)
     extras += [
         (band.amount, reasons.format_reason(explain_distance_band(band), language)) for band in tariff.distance_bands
@@ -464,7 +464,7 @@ _CONDITIONS = require_exhaustive(
 
 
 def describe_standing_rules(policy: policy_pb.Policy, language: Language = ENGLISH) -> list[str]:
-    """Return one sentence for each rule on standing, with its threshold and its consequence, then the margin."""
+    """Describe each standing rule's threshold and consequence, followed by the margin of error for any score rule."""
     sentences = [_describe_standing_rule(rule, language) for rule in policy.standing.rules]
     if all(rule.cause != policy_pb.STANDING_CAUSE_SCORE_BELOW for rule in policy.standing.rules):
         return sentences
@@ -484,7 +484,7 @@ def _describe_standing_rule(rule: policy_pb.StandingRule, language: Language) ->
         _CONDITIONS[rule.cause],
         limit=quantities.format_number(rule.threshold, language),
         share=quantities.format_percent(rule.threshold * 100, language),
-        reports=quantities.format_number(max(rule.threshold, count), language),  # min_count also counts the reports
+        reports=quantities.format_number(max(rule.threshold, count), language),  # min_count applies to reports too
         count=language.number(count),
     )
 

@@ -9,7 +9,7 @@ from gig.v1 import policy_pb2 as policy_pb
 
 
 def format_policy_document(policy: policy_pb.Policy) -> str:
-    """Return the whole policy as Markdown, for everybody whom it concerns."""
+    """Render the whole policy as a Markdown document for everyone it affects."""
     lines = [f"# Policy {policy.name!r}, version {policy.version}", "", policy.description or "(no description)", ""]
 
     rules = (
@@ -40,7 +40,6 @@ def format_policy_document(policy: policy_pb.Policy) -> str:
 
 
 def _group_by_section(policy: policy_pb.Policy) -> dict[str, list[Parameter]]:
-    """Return the parameters by section of the policy."""
     sections: dict[str, list[Parameter]] = {}
     for row in list_parameters(policy):
         section = "general"

@@ -19,10 +19,10 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
-# Decimals of a degree in rounded positions: about 100 m, so that they show a block but no address.
+# Decimal places kept in rounded coordinates. This is about 100 m, enough to identify a block but not an address.
 BLOCK_DIGITS = 3
 
-# What a vendor sees of a job, of its return and of its pickup. The client, all other stops and all prices are missing.
+# The job, return and pickup fields that a vendor can see. The client, all other stops and all prices are excluded.
 VENDOR_JOB_MASK = FieldMask(
     paths=[
         "job_id",
@@ -50,21 +50,21 @@ _VENDOR_PICKUP_MASK = FieldMask(
     paths=[*_VENDOR_RETURN_MASK.paths, "stop_id", "place", "after", "loaded", "details", "proof", "code"]
 )
 
-# The fields that identify the client of a job. A series shows which jobs have the same client.
+# Fields that could identify a job's client. A series ID reveals which jobs have the same client.
 _CLIENT_FIELDS = ("client_id", "entered_by", "series_id", "replaced_by", "replaces")
-# What a courier sees of a job only while it is in progress, besides the details of its stops.
+# Fields that a courier sees only while the job is in progress. The same applies to stop details.
 _CONTENT_FIELDS = ("reference", "items", "change", "client_name", "client_phone")
 
-# Clients and vendors see the ETAs of stops rounded to this.
+# Stop ETAs shown to clients and vendors are rounded to this interval.
 ANNOUNCED_STEP_US = 60 * SECOND
 
-# The parts of an offer's reason, and the inputs, that everyone may know.
+# The offer reason fields and decision inputs that are public.
 PUBLIC_REASON_MASK = FieldMask(paths=["gates", "binding_gate", "couriers_considered", "couriers_eligible", "matcher"])
 PUBLIC_INPUTS = frozenset({"couriers_considered", "couriers_eligible"})
 
 
 def redact_decision_for_person(decision: transparency_pb.Decision) -> transparency_pb.Decision:
-    """Remove the names and addresses of others from a decision, in place, for the person whom it concerns."""
+    """Redact other people's IDs and addresses from a decision so that it can be shown to the person it affects."""
     if decision.HasField("rating"):
         decision.rating.ClearField("rater_id")
     if decision.HasField("offer"):
@@ -74,10 +74,10 @@ def redact_decision_for_person(decision: transparency_pb.Decision) -> transparen
 
 
 def build_public_decision(decision: transparency_pb.Decision) -> transparency_pb.Decision:
-    """Return how an offer was chosen, for people whom it does not concern.
+    """Return a public version of an offer decision, for people it does not affect.
 
-    The result has the rule and the counts of couriers, but no people, places, amounts or exact times. It has no costs
-    either: a client could place a few jobs, and compute from them where the compared couriers are.
+    The result includes the rule and courier counts, but no people, places, amounts or exact times. Costs are omitted
+    too, because a client could place a few jobs and use the costs to triangulate the candidate couriers.
     """
     public = transparency_pb.Decision(
         decision_id=decision.decision_id,
@@ -94,7 +94,7 @@ def build_public_decision(decision: transparency_pb.Decision) -> transparency_pb
 
 
 def holds_job(courier_id: str, job: job_pb.Job | None) -> bool:
-    """Return whether a job is in progress with a courier, or reserved by them. Only then do they see its addresses."""
+    """Return whether a courier is working on a job or has reserved it. Only then may they see its addresses."""
     if job is None:
         return False
     if job.state in HELD:
@@ -103,15 +103,15 @@ def holds_job(courier_id: str, job: job_pb.Job | None) -> bool:
 
 
 def redact_job_for_courier(job: job_pb.Job, courier_id: str, *, is_held: bool) -> None:
-    """Remove what a courier does not need from a job, in place. Also call ``redact_change_for_courier``.
+    """Redact a job in place for a courier. Callers must also call ``redact_change_for_courier``.
 
-    A courier sees the job's content only while it is in progress, and never its client's id.
+    A courier sees the job's content only while it is in progress, and never sees the client's ID.
 
     Args:
-        job: The job, which can be an earlier version.
-        courier_id: The courier who reads it.
-        is_held: Whether the courier holds the job now. Otherwise its stops show only their blocks, without addresses,
-            as removed stops always do.
+        job: The job, which may be an earlier version.
+        courier_id: The courier who is viewing the job.
+        is_held: Whether the courier currently has the job or has reserved it. If not, stops lose their addresses and
+            are rounded to the block. Removed stops are always redacted in this way.
     """
     in_progress = is_held and job.courier_id == courier_id and job.state in HELD
     _clear(job, *_CLIENT_FIELDS)
@@ -131,11 +131,11 @@ def redact_job_for_courier(job: job_pb.Job, courier_id: str, *, is_held: bool) -
         hide_pay(job)
 
     if job.change.state != job_pb.JOB_CHANGE_STATE_MADE and job.change.courier_id != courier_id:
-        job.ClearField("change")  # the client may never accept it, or asked an earlier courier
+        job.ClearField("change")  # the client may never accept it, or it was sent to a previous courier
 
 
 def hide_pay(record: job_pb.Job | job_pb.JobChange) -> None:
-    """Set the pay by the job to 0, in place, for a courier who is paid by the hour. The currency stays."""
+    """Zero a record's per-job pay for an hourly-paid courier, keeping the currency."""
     priced_records: tuple[job_pb.Job | job_pb.JobTerms, ...]
     if isinstance(record, job_pb.Job):
         priced_records = (record,)
@@ -150,9 +150,9 @@ def hide_pay(record: job_pb.Job | job_pb.JobChange) -> None:
 
 
 def redact_change_for_courier(change: job_pb.JobChange, *, is_held: bool) -> None:
-    """Remove the content of a change, in place. A courier sees it in the job, once the change is in force.
+    """Strip the job content from a change. The courier sees it in the job itself once the change takes effect.
 
-    ``is_held`` says whether the courier holds the job now. Otherwise the stops show only their blocks.
+    Unless the courier currently has the job (``is_held``), stops are also rounded to the block.
     """
     if change.HasField("attributes"):
         _clear(change.attributes, "items", "reference")
@@ -164,13 +164,13 @@ def redact_change_for_courier(change: job_pb.JobChange, *, is_held: bool) -> Non
 
 
 def redact_closed_offer(offer: offer_pb.Offer) -> None:
-    """Show the pickups of an offer as blocks, in place. A courier needs a shop's address only to answer."""
+    """Round an offer's pickups to the block. A courier needs a shop's address only while the offer is open."""
     for job in offer.jobs:
         _round_to_block(job.pickup)
 
 
 def redact_rating_for_courier(rating: rating_pb.Rating) -> None:
-    """Remove the id of the client from a rating, in place."""
+    """Clear the client's ID from a rating."""
     rating.ClearField("rater_id" if rating.rater == job_pb.ACTOR_CLIENT else "rated_id")
 
 
@@ -180,10 +180,10 @@ def _clear(record: Message, *names: str) -> None:
 
 
 def redact_job_for_client(job: job_pb.Job) -> None:
-    """Remove what clients must not learn about couriers, in place. Also call ``redact_change_for_client``.
+    """Redact courier data from a job in place for a client. Callers must also call ``redact_change_for_client``.
 
-    Couriers can be at home when they accept. Clients could find the home from the distances to a few pickups.
-    The share of pay that is held shows how near the courier came to a stop.
+    Couriers may be at home when they accept, so a client could triangulate their home from a few pickup distances.
+    Similarly, the share of pay on hold reveals how close the courier came to a stop.
     """
     _clear(job, "pickup_distance_metres", "entered_by", "paid_by_hour", "superseded_hold_ids")
     if job.money.held_minor_units or job.money.refused_minor_units:
@@ -200,7 +200,7 @@ def redact_job_for_client(job: job_pb.Job) -> None:
 
 
 def redact_change_for_client(change: job_pb.JobChange) -> None:
-    """Round the ETAs of a change, in place, because exact ones would show how far away the courier is."""
+    """Round a change's ETAs to the minute, because exact times would reveal how far away the courier is."""
     for stop in change.plan:
         stop.expected_time.CopyFrom(round_to_minute(stop.expected_time))
 
@@ -210,9 +210,9 @@ def redact_change_for_client(change: job_pb.JobChange) -> None:
 
 
 def _hide_details_of_offer(job: job_pb.Job) -> None:
-    """Hide all offers that nobody has accepted, and who has a reservation. Round the ETA of the pickup.
+    """Hide unaccepted offers and who has reserved the job, and round the pickup ETA.
 
-    An offer shows that a courier is near enough, and the gap between two sequences shows that there was an offer.
+    An offer would reveal that a courier is nearby, and a gap in sequence numbers would reveal that there was an offer.
     """
     if job.HasField("reservation"):
         if job.reservation.state in RESERVED:
@@ -232,20 +232,20 @@ def _hide_details_of_offer(job: job_pb.Job) -> None:
 
 
 def expand_state_filter(states: Collection[job_pb.JobState.ValueType]) -> list[job_pb.JobState.ValueType]:
-    """Return the states that a filter of a client or vendor selects. QUEUED and OFFERED are one state for them."""
+    """Expand a client's or vendor's state filter so that QUEUED and OFFERED are treated as a single state."""
     if QUEUED in states or OFFERED in states:
         return [*states, QUEUED, OFFERED]
     return list(states)
 
 
 def round_to_minute(time: Timestamp) -> Timestamp:
-    """Return a time as clients see it."""
+    """Round a time to the nearest minute, which is the precision shown to clients."""
     steps = (timestamp_us(time) + ANNOUNCED_STEP_US // 2) // ANNOUNCED_STEP_US
     return timestamp(steps * ANNOUNCED_STEP_US)
 
 
 def copy_job_for_vendor(job: job_pb.Job) -> job_pb.Job:
-    """Return a copy for the vendor of a job: the goods, the pickup and the progress, without client and prices."""
+    """Return a vendor's view of a job, which includes the goods, pickup and progress but not the client or prices."""
     copy = job_pb.Job()
     VENDOR_JOB_MASK.MergeMessage(job, copy)
     _VENDOR_PICKUP_MASK.MergeMessage(job.stops[FIRST], copy.stops.add())
@@ -257,16 +257,16 @@ def copy_job_for_vendor(job: job_pb.Job) -> job_pb.Job:
 
 
 def _round_to_block(place: types_pb.Place) -> None:
-    """Remove the address of a place, and round its position."""
+    """Clear a place's address and round its position."""
     place.ClearField("label")
     place.position.latitude = round(place.position.latitude, BLOCK_DIGITS)
     place.position.longitude = round(place.position.longitude, BLOCK_DIGITS)
 
 
 def copy_offer_for_courier(offer: offer_pb.Offer) -> offer_pb.Offer:
-    """Return a copy without the names of other couriers and their jobs, and the addresses of clients of rides.
+    """Return a copy of an offer with other couriers, their jobs and ride pickup addresses hidden.
 
-    The pickup of a delivery stays: couriers decide by the shop or restaurant.
+    Delivery pickups are kept, because the shop or restaurant matters when deciding whether to accept.
     """
     offer = copy_message(offer)
     for job in offer.jobs:

@@ -10,7 +10,7 @@ from dispatcher.market.rounds.plan_checks import PlanViolation
 
 
 def describe_misfits(violations: Iterable[PlanViolation], narrator: Narrator) -> list[str]:
-    """Return a sentence for each job of a run that breaks a constraint, about the first one that it breaks."""
+    """Return one sentence per job that does not fit the itinerary, describing its first constraint violation."""
     sentences: dict[str, str] = {}
     for violation in violations:
         why = format_reason(violation.why, narrator.language)

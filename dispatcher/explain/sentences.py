@@ -28,7 +28,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.months_pb2 import Shift
 
-# The consequences of a change of standing that a rule has made.
+# The consequences of an automatic change in standing.
 _CONSEQUENCES = {
     policy_pb.STANDING_LEVEL_WATCH: N_("Nothing else changes for you."),
     policy_pb.STANDING_LEVEL_UNDER_REVIEW: N_("A human reviews it, and nothing else changes until they decide."),
@@ -41,7 +41,7 @@ RESERVED = N_("You had reserved this job and confirmed it.")
 RESUMED = N_("You had accepted this job before your phone fell silent, and have reported work on it.")
 NO_CONSEQUENCE = N_("This has no other consequence for you.")
 
-# Why the market gave a reserved job to others.
+# Reasons why the market released a reserved job to other couriers.
 RESERVATION_ENDS = require_exhaustive(
     {
         events_pb.RESERVATION_END_NOT_CONFIRMED: N_("you did not confirm it in time"),
@@ -60,7 +60,7 @@ RESERVATION_ENDS = require_exhaustive(
     },
 )
 
-# What an operator did, in a sentence.
+# A one-sentence description of each kind of intervention.
 INTERVENTIONS = require_exhaustive(
     {
         transparency_pb.INTERVENTION_KIND_CANCEL_JOB: N_("An operator cancelled job {jobs}."),
@@ -120,7 +120,7 @@ INTERVENTIONS = require_exhaustive(
     "sentences about interventions of operators",
 )
 
-# Recorded steps that change what the courier does next, by the step and whether it has another address.
+# Recorded steps that change what the courier does next, keyed by (step, whether there is a new address).
 _FOLLOW_UP_STEPS = {
     (courier_pb.PROGRESS_STEP_TRY_AGAIN, False): N_("An operator chose a second attempt for job {jobs}."),
     (courier_pb.PROGRESS_STEP_TRY_AGAIN, True): N_("An operator chose to deliver job {jobs} to another address."),
@@ -140,7 +140,7 @@ _STOP_NAMES = {
 }
 
 
-# The beginnings of sentences about a price.
+# Opening phrases for sentences about a price.
 FARE = N_("Your fare is {total}")
 PAY = N_("Your pay is {total}")
 NEW_FARE = N_("Your new fare is {total}")
@@ -156,7 +156,7 @@ def explain_offer(offer: offer_pb.Offer, language: Language) -> str:
 
 
 def describe_destinations(offer: offer_pb.Offer, language: Language) -> str:
-    """Say where the jobs of an offer go. Return an empty string for an offer of version 0.3.0."""
+    """Describe the destinations of an offer's jobs. Return an empty string for offers logged by version 0.3.0."""
     places = dict.fromkeys(format_rough_place(job.rough_stops[-1], language) for job in offer.jobs if job.rough_stops)
     if not places:
         return ""
@@ -164,12 +164,12 @@ def describe_destinations(offer: offer_pb.Offer, language: Language) -> str:
 
 
 def join_sentences(*sentences: str) -> str:
-    """Join the sentences that are not empty."""
+    """Join sentences with spaces, skipping empty ones."""
     return " ".join(filter(None, sentences))
 
 
 def _describe_next_reservation(offer: offer_pb.Offer, language: Language) -> str:
-    """Return a sentence about the next job that the courier has reserved, if there is one."""
+    """Return a sentence about the courier's next reserved job, if any."""
     if not offer.HasField("reserved_pickup_time"):
         return ""
     time = quantities.format_market_time(timestamp_us(offer.reserved_pickup_time), language)
@@ -219,7 +219,7 @@ def _explain_choice(offer: offer_pb.Offer, language: Language) -> str:
 
 
 def explain_reservation_end(body: events_pb.ReservationEnded, language: Language = ENGLISH) -> str:
-    """Explain to a courier why the market gave a reserved job to others."""
+    """Explain to a courier why their reserved job was released to other couriers."""
     cause = language.gettext(RESERVATION_ENDS[body.cause])
     if body.HasField("late_by"):
         cause = language.gettext(
@@ -233,7 +233,7 @@ def explain_reservation_end(body: events_pb.ReservationEnded, language: Language
 def explain_not_offered(
     alternative: offer_pb.Alternative, reason: offer_pb.OfferReason, language: Language = ENGLISH
 ) -> str:
-    """Explain to a courier who was compared why another one got the offer with this reason."""
+    """Explain to an unsuccessful candidate why another courier got the offer."""
     if alternative.chosen_for_job_id:
         return language.gettext("You were chosen for another job in the same round.")
     if reason.matcher:
@@ -260,7 +260,7 @@ def compare_costs(chosen_cost: int, own_cost: int, language: Language = ENGLISH)
 
 
 def explain_price(beginning: str, price: types_pb.Price, policy_version: int, language: Language = ENGLISH) -> str:
-    """Explain a price by its lines. ``beginning``: FARE, PAY, NEW_FARE or NEW_PAY."""
+    """Explain a price line by line. ``beginning`` is FARE, PAY, NEW_FARE or NEW_PAY."""
     currency = price.total.currency_code
     total = language.gettext(beginning, total=quantities.format_amount(price.total.minor_units, currency, language))
     lines = " + ".join(_format_line(line, currency, language) for line in price.lines)
@@ -270,7 +270,7 @@ def explain_price(beginning: str, price: types_pb.Price, policy_version: int, la
 
 
 def describe_own_tariff(version: int, language: Language) -> str:
-    """Say that a fare follows the client's own tariff. Return an empty string for the version 0."""
+    """State that a fare is based on the client's own tariff. Return an empty string if ``version`` is 0."""
     if not version:
         return ""
     return language.gettext("The rates are from version {number} of your own tariff.", number=version)
@@ -303,7 +303,7 @@ def explain_surge(job_surge: job_pb.JobSurge, fare: types_pb.Price, language: La
 
 
 def _quote(text: str, language: Language) -> str:
-    """Put a person's own words in quotation marks. After a colon, pages mark them up as a quotation."""
+    """Wrap user-written text in quotation marks. If it follows a colon, the web pages render it as a quotation."""
     return language.gettext("“{text}”", text=text)
 
 
@@ -312,7 +312,7 @@ def _label_reason(reason: str, language: Language) -> str:
 
 
 def describe_advice(nudge: courier_pb.Nudge | None, language: Language = ENGLISH) -> str:
-    """Advise a courier where to wait, with the reason. None: the market has no advice."""
+    """Advise a courier where to wait and why. ``nudge`` is None if the market has no advice."""
     if nudge is None:
         return language.gettext("There is no advice at the moment: the market knows too few jobs near you.")
 
@@ -336,7 +336,7 @@ def describe_advice(nudge: courier_pb.Nudge | None, language: Language = ENGLISH
 
 
 def describe_nudge(nudge: courier_pb.Nudge) -> str:
-    """Notify a courier of higher surge nearby."""
+    """Return a message telling a courier that surge is higher nearby."""
     minutes = max(round(nudge.travel_duration.seconds / 60), 1)
     return (
         f"Surge is {nudge.multiplier_percent} % about {minutes} min away. It is up to you whether to go: "
@@ -368,7 +368,7 @@ _DIRECTIONS = {
 
 
 def explain_intervention(body: events_pb.OperatorActed, amount: int = 0, language: Language = ENGLISH) -> str:
-    """Explain what an operator did. ``amount``: what the person gets, negative for what they pay, in minor units."""
+    """Explain an intervention. ``amount`` is what the person receives in minor units, or negative if they pay."""
     intervention = body.intervention
     action = _describe_action(body, language)
     reason = _label_reason(intervention.reason, language)
@@ -396,7 +396,7 @@ def explain_intervention(body: events_pb.OperatorActed, amount: int = 0, languag
 
 
 def _describe_action(body: events_pb.OperatorActed, language: Language) -> str:
-    """Return the first sentence about an intervention."""
+    """Return the opening sentence of an intervention's explanation."""
     intervention = body.intervention
     if intervention.kind == transparency_pb.INTERVENTION_KIND_ASSIGN_JOB and len(intervention.job_ids) > 1:
         return language.gettext("An operator chose the courier of {count} jobs.", count=len(intervention.job_ids))
@@ -438,7 +438,7 @@ def _describe_shift_correction(body: events_pb.OperatorActed, language: Language
 
 
 def explain_shift(shift: Shift, currency: str, language: Language = ENGLISH) -> str:
-    """Return a shift that has ended, with its wages and why an operator must check it, for its courier."""
+    """Explain a finished shift to its courier, including the wages and any reason why an operator must check it."""
     message = N_("Your shift: {start} to {end}, {breaks} of breaks, {amount} gross.")
     texts = [_describe_shift(message, shift, currency, language)]
     if shift.HasField("quiet_since"):
@@ -463,13 +463,13 @@ def _describe_shift(message: str, shift: Shift, currency: str, language: Languag
 
 
 def name_stop(purpose: job_pb.StopPurpose.ValueType, stop_id: int, language: Language) -> str:
-    """Name a stop by its purpose. The stops that a client has ordered on the way differ only by their ids."""
+    """Return a label for a stop based on its purpose. Intermediate stops are labelled by ID instead."""
     message = _STOP_NAMES.get(purpose, N_("stop {number}"))
     return language.gettext(message, number=stop_id)
 
 
 def describe_expiring_documents(body: events_pb.DocumentsExpiring, zone: tzinfo) -> str:
-    """Notify a courier of documents that expire soon."""
+    """Return a message warning a courier that their documents are about to expire."""
     expiries = "; ".join(
         f"{format_document_kind(document.kind)} at {format_moment(timestamp_us(document.expire_time), zone)}"
         for document in body.documents
@@ -483,7 +483,7 @@ def describe_expiring_documents(body: events_pb.DocumentsExpiring, zone: tzinfo)
 def explain_cancellation(
     body: events_pb.JobCancelled, amount: int, language: Language = ENGLISH, person_id: str = ""
 ) -> str:
-    """Explain a cancellation. ``amount``: what the person gets, negative for what they pay, in minor units."""
+    """Explain a cancellation. ``amount`` is what the person receives in minor units, or negative if they pay."""
     start = language.gettext("The job was cancelled.")
     payment = _describe_payment(body, amount, language)
     if body.came_no_nearer and person_id == body.courier_id:
@@ -492,7 +492,7 @@ def explain_cancellation(
 
 
 def explain_late_reservation_end(body: events_pb.ReservationEnded, amount: int, language: Language = ENGLISH) -> str:
-    """Explain the fee or the compensation for a reserved job. ``amount``: as for a cancellation."""
+    """Explain the fee or compensation when a reservation ends late. For ``amount``, see ``explain_cancellation``."""
     message = N_("The reserved job {job} was cancelled shortly before its pickup.")
     if body.cause == events_pb.RESERVATION_END_CHANGED:
         message = N_("The reserved job {job} was changed shortly before its pickup, so the reservation has ended.")
@@ -500,19 +500,19 @@ def explain_late_reservation_end(body: events_pb.ReservationEnded, amount: int, 
 
 
 def explain_postponement(body: events_pb.JobReleased, amount: int, language: Language = ENGLISH) -> str:
-    """Explain the fee or the compensation for a job that has left its courier. ``amount``: as for a cancellation."""
+    """Explain the fee or compensation for postponing an accepted job. For ``amount``, see ``explain_cancellation``."""
     message = N_("Job {job} was postponed after a courier had accepted it, which counts as a cancellation.")
     return join_sentences(language.gettext(message, job=body.job_id), _describe_payment(body, amount, language))
 
 
 def explain_lost_contact(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
-    """Explain the end of a job whose courier's phone was silent. ``amount``: as for a cancellation."""
+    """Explain a job that failed due to lost contact with its courier. For ``amount``, see ``explain_cancellation``."""
     start = language.gettext("Job {job} ended as failed.", job=body.job_id)
     return join_sentences(start, _describe_fault(body, language), _describe_payment(body, amount, language))
 
 
 def explain_return(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
-    """Explain the end of a job whose goods are returned. ``amount``: as for a cancellation."""
+    """Explain that a job's goods were returned. For ``amount``, see ``explain_cancellation``."""
     message = N_("The goods of job {job} were returned, because nobody was at the door. The return is priced.")
     if body.why.code not in (types_pb.REASON_CODE_UNSPECIFIED, types_pb.REASON_CODE_NOBODY_THERE):
         message = N_("The goods of job {job} were not delivered, and were returned.")
@@ -520,7 +520,7 @@ def explain_return(body: events_pb.JobFailed, amount: int, language: Language = 
 
 
 def explain_partial_job(body: events_pb.JobFailed, person_id: str, amount: int, language: Language = ENGLISH) -> str:
-    """Explain the end of a job after some of its stops, with the person's lines. ``amount``: as for a cancellation."""
+    """Explain a partly completed job, with the person's line items. For ``amount``, see ``explain_cancellation``."""
     is_courier = person_id == body.courier_id
     legs = [leg for leg in body.postings.legs if leg.holder_id == person_id]
     sentences = [language.gettext("Job {job} ended as failed after some of its stops.", job=body.job_id)]
@@ -549,7 +549,7 @@ def explain_partial_job(body: events_pb.JobFailed, person_id: str, amount: int, 
 
 
 def explain_expense(body: events_pb.ExpenseAdded, amount: int, language: Language = ENGLISH) -> str:
-    """Explain an expense to the client. ``amount``: as for a cancellation."""
+    """Explain an expense to the client. For ``amount``, see ``explain_cancellation``."""
     kind = language.gettext(format_choice(job_pb.ExpenseKind, body.expense.kind))
     start = language.gettext("The courier has added an expense to job {job}: {kind}.", job=body.job_id, kind=kind)
     return join_sentences(start, _describe_payment(body, amount, language))
@@ -571,7 +571,7 @@ def _describe_payment(
     amount: int,
     language: Language,
 ) -> str:
-    """Return what the person pays or gets, if anything."""
+    """Describe what the person pays or receives, if anything."""
     if not amount:
         return ""
 
@@ -585,14 +585,14 @@ def _describe_payment(
 
 
 def explain_rating(rating: rating_pb.Rating, language: Language = ENGLISH) -> str:
-    """Explain to the rated person how a rating counts."""
+    """Explain to the rated person how a rating affects their score."""
     start = language.gettext("Job {job} was rated with {stars} of 5 stars.", job=rating.job_id, stars=rating.stars)
     if rating.cause != policy_pb.EXCLUSION_CAUSE_UNSPECIFIED:
         return join_sentences(start, explain_exclusion(rating, language))
 
-    if abs(rating.counted_stars - rating.stars) < 0.005:  # the correction would not show
+    if abs(rating.counted_stars - rating.stars) < 0.005:  # the correction is too small to show at two decimal places
         message = N_("It counts as {stars}.")
-    elif rating.leniency > 0:  # only in logs of version 0.3.0
+    elif rating.leniency > 0:  # only in logs written by version 0.3.0
         message = N_("It counts as {stars}, because this person usually gives {leniency} more stars than others.")
     else:
         message = N_("It counts as {stars}, because this person usually gives {leniency} fewer stars than others.")
@@ -605,7 +605,7 @@ def explain_rating(rating: rating_pb.Rating, language: Language = ENGLISH) -> st
 
 
 def explain_exclusion(rating: rating_pb.Rating, language: Language) -> str:
-    """Say why a rating does not count."""
+    """Explain why a rating is excluded from the score."""
     if rating.cause == policy_pb.EXCLUSION_CAUSE_REVIEW:
         reason = _quote(rating.excluded_because, language)
     else:
@@ -618,14 +618,13 @@ def _format_stars(stars: float, language: Language) -> str:
 
 
 def _describe_score_change(rating: rating_pb.Rating, language: Language = ENGLISH) -> str:
-    """Return how a rating changed the score."""
     before = _format_stars(rating.score_before, language)
     after = _format_stars(rating.score_after, language)
     return language.gettext("Your score went from {before} to {after}.", before=before, after=after)
 
 
 def explain_revised_rating(body: events_pb.RatingRevised, language: Language = ENGLISH, *, counts: bool) -> str:
-    """Explain that a human has decided whether a rating counts."""
+    """Explain a reviewer's decision on whether a rating counts."""
     if counts:
         message = N_("{person} decided that the rating of job {job} counts after all: {reason}.")
     else:
@@ -637,7 +636,7 @@ def explain_revised_rating(body: events_pb.RatingRevised, language: Language = E
 
 
 def explain_standing(change: rating_pb.StandingChange | None, language: Language = ENGLISH) -> str:
-    """Explain a change of an account's standing, or that there was none."""
+    """Explain a change in an account's standing. If ``change`` is None, state that the account is in good standing."""
     if change is None:
         return language.gettext("You are in good standing: no decision has restricted your access.")
 
@@ -670,11 +669,11 @@ def explain_contest_reply(review: transparency_pb.Review, language: Language = E
     return language.gettext("You were right, and the decision is reversed. Answer: {answer}", answer=answer)
 
 
-# --- A client's change of a job
+# --- Job changes requested by a client
 
 
 def explain_change_quote(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
-    """Explain to the client what a change costs, and what prevents it."""
+    """Explain to the client what a change would cost and what, if anything, prevents it."""
     sentences = [
         explain_price(NEW_FARE, change.after.fare, change.policy_version, language),
         describe_own_tariff(change.tariff_version, language),
@@ -718,7 +717,7 @@ def _describe_earlier_total(before: types_pb.Price, after: types_pb.Price, langu
 
 
 def describe_pickup_change(change: job_pb.JobChange, language: Language) -> str:
-    """Describe the pickup's new place and new time, if they change. Each sentence begins with a space."""
+    """Describe any change to the pickup's location or time. Each sentence starts with a space."""
     text = ""
     if change.pickup_moved_metres:
         distance = quantities.format_exact_km(change.pickup_moved_metres, language)
@@ -741,7 +740,7 @@ def _format_trip(terms: job_pb.JobTerms, language: Language) -> str:
 
 
 def explain_change_outcome(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
-    """Explain to the client what became of a change that the courier was asked about, or has made."""
+    """Explain to the client the outcome of a change that the courier was asked to approve or made themselves."""
     if change.by_driver:
         sentence = language.gettext("The driver priced ride {job} again at its end.", job=change.job_id)
         return join_sentences(sentence, explain_change_quote(change, language))

@@ -23,18 +23,18 @@ ROOT = Path(__file__).parents[2]
 PACKAGES = ("dispatcher", "load_tests", "services")
 TRANSLATED_CODES = CODES[1:]
 
-# A template with a syntax error must fail, and JavaScript has messages inside template strings.
+# Fail on template syntax errors, and extract messages from JavaScript template strings too.
 _OPTIONS = {"silent": "false", "parse_template_string": True, "jsx": False}
 
 
 def find_catalogues() -> list[Catalogue]:
-    """Return all catalogues of the project."""
+    """Return every translation catalogue in the project."""
     source_lists = (path for package in PACKAGES for path in (ROOT / package).rglob("locale/sources.toml"))
     return [Catalogue(path.parent) for path in sorted(source_lists)]
 
 
 def extract_messages(catalogue: Catalogue) -> Catalog:
-    """Return the messages of a catalogue's sources, in their order there."""
+    """Extract the messages from a catalogue's source files, in source order."""
     extractors = tomllib.loads((catalogue.folder / "sources.toml").read_text("utf-8-sig"))
 
     template = Catalog()
@@ -51,7 +51,7 @@ def extract_messages(catalogue: Catalogue) -> Catalog:
 
 
 def update(catalogue: Catalogue) -> None:
-    """Write the .po files with the present messages. Keep their translations, and drop obsolete ones."""
+    """Update the .po files from the source code, keeping existing translations and dropping obsolete ones."""
     template = extract_messages(catalogue)
     for code in TRANSLATED_CODES:
         current = catalogue.read(code) if catalogue.path(code).exists() else Catalog()
@@ -63,7 +63,7 @@ def update(catalogue: Catalogue) -> None:
             updated.add(message.id, translation, context=message.context, user_comments=comments)
 
         for message in updated:
-            message.flags.clear()  # Babel takes "5 % of" for a placeholder.
+            message.flags.clear()  # Babel mistakes "5 % of" for a placeholder.
 
         content = BytesIO()
         write_po(content, updated, width=100, omit_header=True)
@@ -71,7 +71,7 @@ def update(catalogue: Catalogue) -> None:
 
 
 def find_violations(catalogue: Catalogue) -> Iterator[str]:
-    """Yield a sentence for each translation that is missing, obsolete, or has other placeholders."""
+    """Yield an error message for each translation that is missing, obsolete or has mismatched placeholders."""
     needed = {(message.context, message.id): message for message in _iter_messages(extract_messages(catalogue))}
     for code in TRANSLATED_CODES:
         path = catalogue.path(code)
@@ -91,12 +91,12 @@ def find_violations(catalogue: Catalogue) -> Iterator[str]:
 
 
 def _iter_messages(content: Catalog) -> Iterator[Message]:
-    """Yield the messages without the header."""
+    """Yield a catalogue's messages, skipping the header entry."""
     return (message for message in content if message.id)
 
 
 def _to_forms(text: str | tuple[str, ...] | list[str] | None) -> tuple[str, ...]:
-    """Return the singular and plural forms of a text, or its only form."""
+    """Return a message's singular and plural forms, or its only form, as a tuple."""
     if text is None:
         return ("",)
     if isinstance(text, str):
@@ -105,7 +105,7 @@ def _to_forms(text: str | tuple[str, ...] | list[str] | None) -> tuple[str, ...]
 
 
 def _has_same_placeholders(english: tuple[str, ...], translated: tuple[str, ...]) -> bool:
-    """Compare form by form. A singular may also use the placeholders of the plural: in French, 0 is singular."""
+    """Compare placeholders form by form. A singular may use the plural's placeholders, as 0 is singular in French."""
     try:
         expected = [_find_placeholders(form) for form in english]
         actual = [_find_placeholders(form) for form in translated]
@@ -122,7 +122,7 @@ def _find_placeholders(text: str) -> set[str]:
 
 
 def _format_header(content: Catalog) -> str:
-    """Return a header without dates, so that a file changes only with its messages."""
+    """Return a .po header without dates, so that the file changes only when its messages do."""
     fields = (
         f"Language: {content.locale}",
         "Content-Type: text/plain; charset=utf-8",

@@ -23,30 +23,30 @@ from babel.units import format_unit
 from dispatcher.core.formatting import format_exact_duration
 from dispatcher.core.money import get_currency_digits
 
-# ISO 639-1. Messages are written in the first language, and translated into the others.
+# ISO 639-1 codes. Messages are written in the first language and translated into the others.
 CODES = ("en", "fr", "de")
-# Characters of an Accept-Language header that are read. Browsers send far fewer.
+# Only this many characters of an Accept-Language header are parsed. Browsers send far fewer.
 _MAX_HEADER_LENGTH = 256
-# One part of that header, such as "fr-ch;q=0.9". The groups are the language and its weight.
+# Matches one Accept-Language entry, such as "fr-ch;q=0.9", and captures the language and its weight.
 _PREFERENCE = re.compile(r"\s*([a-z]+)(?:[-_.@][\w.@-]*)?\s*(?:;\s*q=([01](?:\.\d{0,3})?)\s*)?", re.ASCII)
 
 
-# --- One language
+# --- Translation and formatting
 
 
 def N_(message: str) -> str:
-    """Mark a message for extraction by ``make messages``, and return it as it is. ``gettext`` translates it later."""
+    """Mark a message for extraction by ``make messages`` and return it unchanged. ``gettext`` translates it later."""
     return message
 
 
 @dataclass(frozen=True, slots=True)
 class Language:
-    """Translations and formats, from a Catalogue. A message is English text with placeholders such as ``{amount}``.
+    """One language's translations and formats. Messages are English strings with placeholders such as ``{amount}``.
 
     Attributes:
         code: One of CODES.
-        translations: The messages in this language.
-        time_zone: The zone in which market times are written. None until ``in_zone`` sets it.
+        translations: The translated messages, loaded from a Catalogue.
+        time_zone: The time zone used to format market times. None unless set with ``in_zone``.
     """
 
     code: str
@@ -54,19 +54,19 @@ class Language:
     time_zone: dt.tzinfo | None = field(default=None, compare=False)
 
     def in_zone(self, zone: dt.tzinfo) -> Language:
-        """Return this language for the people of a market with this time zone."""
+        """Return a copy of this language that formats market times in the given time zone."""
         return replace(self, time_zone=zone)
 
     def gettext(self, message: str, /, **values: object) -> str:
-        """Return the translation of a message with its values. A message without a translation stays English."""
+        """Translate a message and fill in its placeholders. Untranslated messages fall back to English."""
         return _fill_placeholders(self.translations.gettext(message) if message else "", values)
 
     def pgettext(self, context: str, message: str, /, **values: object) -> str:
-        """Translate a message that has several meanings. ``context`` names the meaning."""
+        """Translate an ambiguous message, using ``context`` to select its meaning."""
         return _fill_placeholders(self.translations.pgettext(context, message), values)
 
     def ngettext(self, singular: str, plural: str, count: int, /, **values: object) -> str:
-        """Translate a message in the form that fits ``count``, which also fills the placeholder ``{count}``."""
+        """Translate a message using the plural form for ``count``, which also fills the ``{count}`` placeholder."""
         return _fill_placeholders(
             self.translations.ngettext(singular, plural, count), {"count": self.number(count)} | values
         )
@@ -76,23 +76,23 @@ class Language:
         return format_decimal(value, f"#,##{_build_decimal_pattern(digits)}", self.code)
 
     def percent(self, share: float | Decimal, digits: int = 0) -> str:
-        """Format a share, where 1 is 100 %: "12.5%", "12,5 %"."""
+        """Format a fraction as a percentage, where 1 is 100 %: "12.5%", "12,5 %"."""
         pattern = Locale.parse(self.code).percent_formats[None].pattern
         return format_percent(share, pattern.replace("0", _build_decimal_pattern(digits)), self.code)
 
     def money(self, amount: Decimal, currency_code: str, digits: int | None = None) -> str:
-        """Format an amount in whole units: "€12.40", "12,40 €". ``digits``: by default those of the currency."""
+        """Format an amount in major units: "€12.40", "12,40 €". ``digits`` defaults to the currency's precision."""
         if digits is None:
             digits = get_currency_digits(currency_code)
         format_amount = _build_money_formatter(self.code, currency_code, digits)
         return format_amount(amount)
 
     def date(self, day: dt.date, form: str = "medium") -> str:
-        """Format a date: "Jan 5, 2027", "05.01.2027". ``form``: short, medium, long, or a pattern such as "EEEE"."""
+        """Format a date: "Jan 5, 2027", "05.01.2027". ``form`` is short, medium, long or a pattern such as "EEEE"."""
         return format_date(day, form, self.code)
 
     def moment(self, time: dt.datetime) -> str:
-        """Format a date with hours and minutes, in the time zone that it has: "5 janv. 2027 21:38"."""
+        """Format a date and time to the minute, without converting its time zone: "5 janv. 2027 21:38"."""
         return f"{self.date(time.date())} {time:%H:%M}"
 
     def duration(self, seconds: float) -> str:
@@ -103,7 +103,7 @@ class Language:
 
         sign = "−" if seconds < 0 and whole_seconds else ""
         if self.code == ENGLISH.code:
-            # CLDR has "hr" and "sec"; the project writes "h" and "s".
+            # CLDR uses "hr" and "sec", whereas this project uses "h" and "s".
             return sign + format_exact_duration(whole_seconds)
 
         counts = {"hour": whole_seconds // 3600, "minute": whole_seconds // 60 % 60, "second": whole_seconds % 60}
@@ -117,7 +117,7 @@ ENGLISH = Language("en")
 
 @cache
 def _build_money_formatter(code: str, currency_code: str, digits: int) -> Callable[[Decimal], str]:
-    """Return a function that formats amounts. Finding the pattern takes longer than formatting one."""
+    """Build a money formatter. It is cached because looking up the pattern is slower than formatting an amount."""
     locale = Locale.parse(code)
     pattern = parse_pattern(locale.currency_formats["standard"].pattern.replace("0.00", _build_decimal_pattern(digits)))
     return partial(format_currency, currency=currency_code, format=pattern, locale=locale, currency_digits=False)
@@ -135,9 +135,9 @@ def _build_decimal_pattern(digits: int) -> str:
 
 
 def choose_language_code(preferences: str) -> str:
-    """Return the best of CODES for an Accept-Language header (RFC 9110) or a locale such as ``fr_FR.UTF-8``.
+    """Return the best match in CODES for an Accept-Language header (RFC 9110) or a locale such as ``fr_FR.UTF-8``.
 
-    Return "en" if it names none of them. Parts that cannot be read are ignored.
+    Fall back to "en" if nothing matches. Malformed entries are ignored.
     """
     best_code = CODES[0]
     best_weight = 0.0
@@ -155,17 +155,17 @@ def choose_language_code(preferences: str) -> str:
     return best_code
 
 
-# --- Catalogues of translations
+# --- Translation catalogues
 
 
 @dataclass(frozen=True, slots=True)
 class Catalogue:
-    """A folder with ``sources.toml``, ``fr.po`` and ``de.po``."""
+    """A directory containing ``sources.toml``, ``fr.po`` and ``de.po``."""
 
     folder: Path
 
     def language(self, code: str) -> Language:
-        """Return a language with these translations, which are read once.
+        """Return the Language for a code. Translations are loaded once and cached.
 
         Raises:
             ValueError: The code is not one of CODES.
@@ -178,7 +178,7 @@ class Catalogue:
         return self.folder / f"{code}.po"
 
     def read(self, code: str) -> Catalog:
-        """Return the content of a language's file."""
+        """Parse a language's .po file."""
         with self.path(code).open("rb") as file:
             return read_po(file, locale=code, abort_invalid=True)
 

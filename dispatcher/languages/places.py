@@ -19,6 +19,6 @@ _DIRECTIONS = {
 
 
 def format_rough_place(place: offer_pb.RoughPlace, language: Language = ENGLISH) -> str:
-    """Format a place, with its zone if it has one: "Queens, about 21 km south-east of the pickup"."""
+    """Format an approximate location, with its zone if any: "Queens, about 21 km south-east of the pickup"."""
     direction = language.gettext(_DIRECTIONS[place.direction], km=place.distance_km)
     return f"{place.zone}, {direction}" if place.zone else direction

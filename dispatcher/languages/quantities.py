@@ -15,7 +15,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# A format that drops only the trailing zeros of a number with up to three decimal places.
+# A format spec that drops trailing zeros but does not round numbers with up to three decimal places.
 ALL_DIGITS = ".15g"
 
 
@@ -23,7 +23,7 @@ ALL_DIGITS = ".15g"
 
 
 def format_number(value: float, language: Language, form: str = "g") -> str:
-    """Format a number with the digits that the format ``form`` gives it: "4.72", "4,72"."""
+    """Format a number using the format spec ``form`` and the language's separators: "4.72", "4,72"."""
     if language.code == ENGLISH.code:
         return format(value, form)
 
@@ -32,7 +32,7 @@ def format_number(value: float, language: Language, form: str = "g") -> str:
 
 
 def format_percent(value: float, language: Language) -> str:
-    """Format a number of percent: "12.5 %", "12,5 %"."""
+    """Format a percentage, where 100 is 100 %: "12.5 %", "12,5 %"."""
     if language.code == ENGLISH.code:
         return f"{value:g} %"
 
@@ -45,9 +45,9 @@ def format_amount(minor_units: int, currency_code: str, language: Language) -> s
     return format_rate(1000 * minor_units, currency_code, language)
 
 
-@lru_cache(maxsize=4096)  # rates repeat in each pay line
+@lru_cache(maxsize=4096)  # the same rates recur across pay lines
 def format_rate(thousandths: int, currency_code: str, language: Language) -> str:
-    """Format thousandths of a minor unit, with the digits of the currency and no more than needed: "$0.583"."""
+    """Format a rate given in thousandths of a minor unit, adding extra decimal places only if needed: "$0.583"."""
     if language.code == ENGLISH.code:
         return money.format_rate(thousandths, currency_code)
 
@@ -57,40 +57,39 @@ def format_rate(thousandths: int, currency_code: str, language: Language) -> str
 
 
 def format_exact_km(metres: int, language: Language) -> str:
-    """Format whole metres without rounding: "4.72 km". Symbols of units are international."""
+    """Format metres as kilometres without rounding: "4.72 km". Unit symbols are not translated."""
     return f"{format_number(metres / 1000, language, ALL_DIGITS)} km"
 
 
 def format_distance(metres: float, language: Language) -> str:
-    """Format metres, rounded: "300 m", "4.7 km"."""
+    """Format a distance given in metres, rounded for display: "300 m", "4.7 km"."""
     if metres >= 1000:
         return f"{format_number(metres / 1000, language, '.1f')} km"
     return f"{metres:.0f} m"
 
 
 def _count_decimal_places(digits: Decimal) -> int:
-    """Return the number of decimal places."""
     return len(f"{digits:f}".partition(".")[2])
 
 
 def format_market_time(time_us: int, language: Language) -> str:
-    """Format the date and the time of day of a market time, in the language's time zone."""
+    """Format a market time as a date and time in the language's time zone."""
     assert language.time_zone is not None, "a sentence with a time needs Language.in_zone"
     if language == ENGLISH:
         return format_moment(time_us, language.time_zone)
     return format_moment(time_us, language.time_zone, lambda local: f"{language.moment(local)}:{local:%S}")
 
 
-# --- Values of enums
+# --- Enum values
 
 
 def get_line_name(kind: int) -> str:
-    """Return the English name of a kind of price line, as one word."""
+    """Return the hyphenated English name of a price line kind."""
     return format_choice(types_pb.PriceLineKind, kind).replace(" ", "-")
 
 
 def get_level_name(level: int) -> str:
-    """Return the English name of a level of standing."""
+    """Return the English name of a standing level."""
     name = format_choice(policy_pb.StandingLevel, level)
     return f"{name} standing" if level == policy_pb.STANDING_LEVEL_GOOD else name
 
@@ -103,5 +102,5 @@ _ESTIMATES = {
 
 
 def describe_trip_estimate(source: job_pb.TripSource.ValueType, language: Language = ENGLISH) -> str:
-    """Say that a price on roads rests on an estimate. Return an empty string for other prices."""
+    """Return a note that a trip was estimated rather than routed, or an empty string if no note is needed."""
     return language.gettext(_ESTIMATES[source]) if source in _ESTIMATES else ""

@@ -14,7 +14,7 @@ from dispatcher.languages import quantities
 from dispatcher.languages.language import ENGLISH, N_, Language
 from gig.v1 import types_pb2 as types_pb
 
-# A reason's values fill the placeholders of its sentence in their order. Logs hold them, so never change this order.
+# A reason's values fill its sentence's placeholders by position. Logs store those values, so never reorder them.
 SENTENCES = require_exhaustive(
     {
         # Tariffs and surge.
@@ -86,7 +86,7 @@ SENTENCES = require_exhaustive(
         types_pb.REASON_CODE_JOB_FLOOR: N_(
             "trip guarantee: ({per_mile}/mile × {miles} miles + {per_minute}/min × {duration}) / {share} utilisation"
         ),
-        # Parts and limits of lines.
+        # Partial and capped price lines.
         types_pb.REASON_CODE_LATE_WORK: N_("{amount} for work reported late, less {paid} paid before"),
         types_pb.REASON_CODE_SHARE_OF_LINE: N_("{share} of {amount} ({rule})"),
         types_pb.REASON_CODE_PART_OF_LINE: N_("{part} of {whole} × {amount} ({rule})"),
@@ -121,7 +121,7 @@ SENTENCES = require_exhaustive(
         types_pb.REASON_CODE_OPERATOR_DECIDED: N_("an operator decided it"),
         types_pb.REASON_CODE_POSTPONED: N_("the pickup was postponed"),
         types_pb.REASON_CODE_AGREED_WITH_OPERATOR: N_("the courier agreed with an operator"),
-        # Constraints that a plan breaks. Each code after the first ends with the name of its constraint.
+        # Constraint violations. Every code after the first ends with the name of the violated constraint.
         types_pb.REASON_CODE_VIOLATION: "{job}: {rule}",
         types_pb.REASON_CODE_BREAKS_VEHICLE: N_("the job needs another type of vehicle"),
         types_pb.REASON_CODE_BREAKS_ZONE: N_("a zone does not allow the courier's vehicle"),
@@ -154,16 +154,16 @@ SENTENCES = require_exhaustive(
     "sentences of reasons",
 )
 
-# Stands for a code or a value of a newer version.
+# Shown in place of a code or value that was introduced in a newer version.
 UNKNOWN = "?"
 
-# The names of the placeholders in each sentence, in their order.
+# Each sentence's placeholder names, in order.
 _PLACEHOLDERS = {
     code: [name for _text, name, _format, _conversion in Formatter().parse(message) if name]
     for code, message in SENTENCES.items()
 }
 
-# How to format a value, by the name of the field that is set in its oneof.
+# Value formatters, keyed by the name of the oneof field that is set.
 _FORMATS: dict[str, Callable[[Value, Language], str]] = require_exhaustive(
     {
         "minor_units": lambda value, language: quantities.format_amount(
@@ -189,7 +189,7 @@ _FORMATS: dict[str, Callable[[Value, Language], str]] = require_exhaustive(
 
 
 def format_reason(why: Why, language: Language = ENGLISH) -> str:
-    """Return a reason in words. A text stays as it is. A code or a value of a newer version becomes a question mark."""
+    """Render a reason as text. Strings are returned unchanged; codes and values from newer versions become "?"."""
     if isinstance(why, str):
         return why
 
@@ -198,7 +198,7 @@ def format_reason(why: Why, language: Language = ENGLISH) -> str:
     for name, value in zip(names, why.values, strict=False):
         kind = value.WhichOneof("value")
         if name == "duration" and kind == "count":
-            # Logs hold the seconds of broken constraints and of excluded ratings as counts.
+            # For constraint violations and excluded ratings, logs store the seconds in the ``count`` field.
             texts[name] = format_exact_duration(value.count)
         elif kind:
             texts[name] = _FORMATS[kind](value, language)
@@ -207,12 +207,12 @@ def format_reason(why: Why, language: Language = ENGLISH) -> str:
 
 
 def format_record_reason(record: Any, language: Language = ENGLISH) -> str:
-    """Return the reason of a record in words."""
+    """Render a record's reason as text."""
     return format_reason(get_why(record), language)
 
 
 def write_sentence(record: Any, language: Language = ENGLISH) -> None:
-    """Replace the reason of one record by its sentence, in place."""
+    """Replace a record's structured reason with its rendered sentence."""
     text_field = TEXT_FIELDS[record.DESCRIPTOR.name]
     if not isinstance(record.why, types_pb.Reason):  # a repeated field of reasons
         getattr(record, text_field).extend(format_reason(why, language) for why in record.why)
@@ -223,7 +223,7 @@ def write_sentence(record: Any, language: Language = ENGLISH) -> None:
 
 
 def write_sentences(record: Any, language: Language = ENGLISH) -> None:
-    """Replace all reasons in a message by their sentences, at any depth, in place."""
+    """Recursively replace every structured reason in a message with its rendered sentence."""
     for name, is_repeated in find_fields_towards(record.DESCRIPTOR, "gig.v1.Reason"):
         if name == "why":
             write_sentence(record, language)
@@ -235,7 +235,7 @@ def write_sentences(record: Any, language: Language = ENGLISH) -> None:
 
 
 def copy_with_sentences(record: Record) -> Record:
-    """Return a copy of a message for readers, with English sentences instead of reasons."""
+    """Return a copy of a message with its structured reasons rendered as English sentences."""
     copy = copy_message(record)
     write_sentences(copy)
     return copy

@@ -15,7 +15,7 @@ from gig.v1 import types_pb2 as types_pb
 from matching.filters.registry import FILTERS
 from matching.terms import COST_TERMS
 
-# The enums whose values stand in sentences.
+# The enums whose values appear in sentences.
 _ENUMS = (
     job_pb.Fault,
     job_pb.ExpenseKind,
@@ -29,7 +29,7 @@ _ENUMS = (
 
 
 def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, str | None, object, list[str]]]:
-    """Yield values of enums, filters, cost terms and roles, for ``make messages``, as an extractor of Babel does."""
+    """Yield enum values, filter descriptions, cost terms and roles in Babel's format, for ``make messages``."""
     words = [get_line_name(kind) for kind in types_pb.PriceLineKind.values() if kind]
     words += [get_level_name(level) for level in policy_pb.StandingLevel.values() if level]
     for enum in _ENUMS:

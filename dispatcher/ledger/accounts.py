@@ -20,14 +20,14 @@ WRITE_OFF = types_pb.PRICE_LINE_KIND_WRITE_OFF
 CASH_FARE = types_pb.PRICE_LINE_KIND_CASH_FARE
 CASH_ON_DELIVERY = types_pb.PRICE_LINE_KIND_CASH_ON_DELIVERY
 NETTING = types_pb.PRICE_LINE_KIND_NETTING
-# Kinds of lines that move money between accounts. They are neither prices nor earnings.
+# Line kinds that move money between accounts. They count as neither prices nor earnings.
 TRANSFERS = frozenset({SETTLEMENT, WRITE_OFF, NETTING, CASH_FARE, CASH_ON_DELIVERY})
 
 COURIER_CASH = types_pb.ACCOUNT_COURIER_CASH
 CLIENT_CASH = types_pb.ACCOUNT_CLIENT_CASH
 PERSON_PAYS = types_pb.PAYMENT_DIRECTION_PERSON_PAYS
 PLATFORM_PAYS = types_pb.PAYMENT_DIRECTION_PLATFORM_PAYS
-# The account against which an operator can net each account.
+# Maps each account to the account that an operator can net it against.
 NETS_AGAINST = {
     COURIER_CASH: types_pb.ACCOUNT_COURIER,
     types_pb.ACCOUNT_COURIER: COURIER_CASH,
@@ -35,14 +35,14 @@ NETS_AGAINST = {
     types_pb.ACCOUNT_CLIENT: CLIENT_CASH,
 }
 
-# By person and account; only balances that are not 0.
+# Non-zero balances, keyed by person ID and account.
 OpenAccounts = dict[str, dict[types_pb.Account.ValueType, types_pb.AccountBalance]]
 
 
 def compute_balance_changes(postings: types_pb.Postings) -> Counter[tuple[str, types_pb.Account.ValueType]]:
-    """Return the changes of balances by person and account.
+    """Return the balance changes caused by the postings, keyed by person ID and account.
 
-    Transfers always change a balance. Legs do so only with ``on_account``; otherwise they are paid at once.
+    Transfers always affect balances. Legs do so only if ``on_account`` is set; otherwise they are paid immediately.
     """
     entries = [*postings.transfers]
     if postings.on_account:
@@ -56,7 +56,7 @@ def compute_balance_changes(postings: types_pb.Postings) -> Counter[tuple[str, t
 
 
 def post(accounts: OpenAccounts, postings: types_pb.Postings, time: Timestamp) -> None:
-    """Add the postings of an event to the balances."""
+    """Apply an event's postings to the balances."""
     if not postings.on_account and not postings.transfers:
         return
 
@@ -81,7 +81,7 @@ def post(accounts: OpenAccounts, postings: types_pb.Postings, time: Timestamp) -
 
 
 def get_open_accounts(accounts: OpenAccounts, person_id: str) -> list[types_pb.AccountBalance]:
-    """Return a person's open accounts, in the order of the contract."""
+    """Return a person's open accounts, in ``Account`` enum order."""
     return [balance for _, balance in sorted(accounts.get(person_id, {}).items())]
 
 
@@ -91,7 +91,7 @@ def get_account_balances(accounts: OpenAccounts, person_id: str) -> Counter[type
 
 
 def format_person_balance(person: types_pb.PersonBalance, owes: str = "owes", is_owed: str = "is owed") -> str:
-    """Return the words that follow a person's name, such as "owes $5.00 (client account)" or "owes nothing"."""
+    """Format a balance as a phrase to follow the person's name: "owes $5.00 (client account)", "owes nothing"."""
     if not person.accounts:
         return f"{owes} nothing"
 

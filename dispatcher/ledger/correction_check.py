@@ -24,28 +24,28 @@ _NON_BILL_LINES = (
 
 @dataclass(slots=True)
 class CorrectionCheck:
-    """Compare a job's totals with its record after each correction. Older logs do not mark their corrections.
+    """Compares a job's posted totals with its record after each correction. Unmarked ones in older logs are skipped.
 
-    - Couriers hold the cash of the job's stops, and a door's cash is not booked at the return as well.
-    - The client is charged the fare, and the last courier gets the pay. Held money counts as paid.
-    - The fare is the amount that an operator has set, or else the last accepted taximeter amount.
-    - The pay has followed a final fare in proportion.
+    - Couriers' cash postings match the cash taken at the stops, and drop-off cash is not booked again at the return.
+    - The client is charged the fare, and the last courier receives the pay. Held money counts as paid.
+    - The fare is the amount set by an operator, or failing that the last accepted taximeter amount.
+    - When the final fare differs from the estimate, the pay is adjusted in proportion.
     """
 
-    # The posted totals in minor units: by job, and for pay by job and courier.
+    # Posted totals in minor units, keyed by job ID. Pay is keyed by job ID and courier ID.
     _cash: Counter[str] = field(default_factory=Counter)
     _fares: Counter[str] = field(default_factory=Counter)
     _added_charges: Counter[str] = field(default_factory=Counter)
     _pays: Counter[tuple[str, str]] = field(default_factory=Counter)
     _handover_pays: Counter[tuple[str, str]] = field(default_factory=Counter)
-    # By job: the fares that operators have set, and the accepted taximeter amounts.
+    # Fares set by operators and accepted taximeter amounts, keyed by job ID.
     _set_fares: dict[str, int] = field(default_factory=dict)
     _meters: dict[str, int] = field(default_factory=dict)
-    # The correction whose record of the job is the next event.
+    # The correction from the previous event, if any. The event that follows it contains the corrected job.
     _correction: events_pb.OperatorActed | None = None
 
     def check(self, body: Any) -> Iterator[str]:
-        """Count the body of the next event, and yield a sentence for each wrong amount."""
+        """Add the next event's body to the totals, and yield an error message for each incorrect amount."""
         correction = self._correction
         self._correction = body if isinstance(body, events_pb.OperatorActed) and body.HasField("work_time") else None
         self._count(body)
@@ -55,7 +55,7 @@ class CorrectionCheck:
         job = body.job
         yield from self._check_cash(body)
         is_new_fare = correction.intervention.kind == transparency_pb.INTERVENTION_KIND_CORRECT_FARE
-        if is_new_fare or correction.postings.HasField("tax_basis_points"):  # the whole job was billed again
+        if is_new_fare or correction.postings.HasField("tax_basis_points"):  # the whole job was rebilled
             yield from self._check_bill(job)
 
         is_last_courier = correction.intervention.courier_id == job.courier_id
@@ -65,7 +65,7 @@ class CorrectionCheck:
 
     def _count(self, body: Any) -> None:
         if isinstance(body, events_pb.OfferAnswered) and body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
-            for job_id in body.job_ids:  # a courier who gets a job back is offered the pay for the rest of it
+            for job_id in body.job_ids:  # a courier who takes a job back is offered only the remaining pay
                 if earlier_pay := self._handover_pays.pop((job_id, body.courier_id), 0):
                     self._pays[job_id, body.courier_id] -= earlier_pay
 
@@ -90,7 +90,7 @@ class CorrectionCheck:
         if kind == transparency_pb.INTERVENTION_KIND_ADD_CHARGE:
             client_legs = (leg for leg in body.postings.legs if leg.account == types_pb.ACCOUNT_CLIENT)
             self._added_charges[job_id] -= sum(leg.minor_units for leg in client_legs)
-        elif not isinstance(body, events_pb.JobReleased | events_pb.ReservationEnded):  # fees of earlier bookings
+        elif not isinstance(body, events_pb.JobReleased | events_pb.ReservationEnded):  # fees for earlier bookings
             self._count_bill(job_id, body)
 
     def _count_bill(self, job_id: str, body: Any) -> None:

@@ -37,7 +37,7 @@ REVIEWER = types_pb.ACCOUNT_REVIEWER
 PLATFORM = types_pb.ACCOUNT_PLATFORM
 TAX = types_pb.ACCOUNT_TAX
 ACCOUNT_COUNT = max(types_pb.Account.values()) + 1
-# Accounts of people who are paid for work: their lines are on statements.
+# Accounts of people who are paid for work. Their legs appear on statements.
 WORKERS = frozenset({COURIER, REVIEWER})
 
 
@@ -48,17 +48,17 @@ def fill_completion(
     tax_basis_points: int,
     top_up: types_pb.PriceLine | None = None,
 ) -> None:
-    """Fill in the postings of a completed job.
+    """Fill in the postings for a completed job.
 
-    The client pays the fare. The courier gets each pay line, the tax account gets the tax, and the platform gets the
-    rest.
+    The client pays the fare. The courier is credited with each pay line, the tax account with the tax, and the
+    platform with the remainder.
 
     Args:
-        postings: The empty postings of the event.
+        postings: The event's postings, which must be empty.
         job: The job, with its final fare and pay.
-        courier_id: The courier who has completed it.
-        tax_basis_points: The rate of the tax that the fare includes, in hundredths of a percent.
-        top_up: The line that raises the pay to a floor, if any. The platform bears it.
+        courier_id: The courier who completed the job.
+        tax_basis_points: The rate of the tax included in the fare, in hundredths of a percent.
+        top_up: The line that raises the pay to the pay floor, if any. The platform funds it.
     """
     fare = job.fare.total.minor_units
     pay = job.pay.total.minor_units
@@ -82,9 +82,9 @@ def fill_completion(
 def build_failure_postings(
     job: job_pb.Job, charges: Sequence[types_pb.PriceLine], tax_basis_points: int
 ) -> types_pb.Postings:
-    """Return the postings of a job that failed after the pickup.
+    """Return the postings for a job that failed after pickup.
 
-    The client pays the ``charges``, with their tax. The courier gets the full pay. The platform bears the rest.
+    The client pays ``charges``, which include tax. The courier is paid in full, and the platform covers the difference.
     """
     fare = sum(line.minor_units for line in charges)
     tax = compute_included_tax(_sum_taxed_lines(charges), tax_basis_points)
@@ -97,12 +97,12 @@ def build_failure_postings(
 
 
 def _sum_taxed_lines(charges: Iterable[types_pb.PriceLine]) -> int:
-    """Return the sum of a client's lines that include tax."""
+    """Sum the client's taxable charges, which exclude expenses and cancellation fees."""
     return sum(line.minor_units for line in charges if line.kind not in (EXPENSE, CANCELLATION))
 
 
 def build_handover_postings(job: job_pb.Job, lines: Sequence[types_pb.PriceLine]) -> types_pb.Postings:
-    """Return the postings that pay a courier for their part of a job. The platform gets the fare at the job's end."""
+    """Return the postings that pay a courier for their part of a job. The fare is not charged until the job ends."""
     legs = _build_pay_legs(lines, job.courier_id)
     legs.append(_build_leg(PLATFORM, "", -sum(line.minor_units for line in lines), BASE))
     return _build_postings(job.pay.total.currency_code, legs)
@@ -111,7 +111,7 @@ def build_handover_postings(job: job_pb.Job, lines: Sequence[types_pb.PriceLine]
 def build_hold_postings(
     review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int
 ) -> types_pb.Postings:
-    """Return the postings that hold the money of a review: the reverse of its release."""
+    """Return the postings that put money on hold for a review. They are the inverse of the release postings."""
     postings = build_release_postings(review, client_id, currency, tax_basis_points)
     for leg in postings.legs:
         leg.minor_units = -leg.minor_units
@@ -123,7 +123,7 @@ def build_hold_postings(
 def build_release_postings(
     review: transparency_pb.Review, client_id: str, currency: str, tax_basis_points: int
 ) -> types_pb.Postings:
-    """Return the postings that release the money of a review. The platform bears what the client does not pay."""
+    """Return the postings that release the money held for a review. The platform covers any shortfall."""
     fare = _sum_taxed_lines(review.held_charges)
     why = build_reason(types_pb.REASON_CODE_RELEASED)
 
@@ -138,7 +138,7 @@ def build_release_postings(
 
 
 def to_price_lines(postings: types_pb.Postings, account: types_pb.Account.ValueType) -> list[types_pb.PriceLine]:
-    """Return what the client pays by the postings, or what another account gets, as lines."""
+    """Convert an account's legs to price lines. Positive means paid for the client, and received for other accounts."""
     sign = -1 if account == CLIENT else 1
     lines = []
     for leg in postings.legs:
@@ -149,7 +149,7 @@ def to_price_lines(postings: types_pb.Postings, account: types_pb.Account.ValueT
 
 
 def build_expense_lines(expenses: Iterable[job_pb.Expense]) -> list[types_pb.PriceLine]:
-    """Return a line for each expense."""
+    """Return a price line for each expense."""
     lines = []
     for expense in expenses:
         why = build_reason(types_pb.REASON_CODE_EXPENSE, _describe_expense_kind(expense.kind))
@@ -160,15 +160,15 @@ def build_expense_lines(expenses: Iterable[job_pb.Expense]) -> list[types_pb.Pri
 def build_lost_contact_postings(
     job: job_pb.Job, fare_basis_points: int, pay_basis_points: int, tax_basis_points: int
 ) -> types_pb.Postings:
-    """Return the postings of a job that the market ends because the courier's phone is silent.
+    """Return the postings for a job that the market ends after losing contact with the courier.
 
-    The platform bears the difference between fare and pay. Basis points are hundredths of a percent.
+    The platform absorbs the difference between fare and pay. Basis points are hundredths of a percent.
 
     Args:
-        job: The job that ends.
+        job: The job being ended.
         fare_basis_points: The share of the fare that the client pays.
-        pay_basis_points: The share of each pay line that the courier gets.
-        tax_basis_points: The rate of the tax that the charged share includes.
+        pay_basis_points: The share of each pay line that the courier receives.
+        tax_basis_points: The rate of the tax included in the amount charged.
     """
     fare = div_round_half_up(job.fare.total.minor_units * fare_basis_points, BASIS_POINTS)
     tax = compute_included_tax(fare, tax_basis_points)
@@ -196,15 +196,15 @@ def build_lost_contact_postings(
 def build_late_work_postings(
     job: job_pb.Job, courier_id: str, earned: int, paid: int, fare: int, tax_basis_points: int
 ) -> types_pb.Postings:
-    """Return the postings of work that an operator accepts afterwards.
+    """Return the postings for late-reported work that an operator has accepted.
 
     Args:
         job: The ended job.
         courier_id: The courier who did the work.
-        earned: What the courier has earned, in minor units.
-        paid: How much of that the courier has got already.
-        fare: How much more the client pays. An earlier fee becomes a part of the fare, and so includes tax.
-        tax_basis_points: The rate of that tax, in hundredths of a percent.
+        earned: The courier's earnings, in minor units.
+        paid: How much of ``earned`` has already been paid.
+        fare: The additional amount charged to the client. Any earlier fee becomes part of the fare, and so is taxed.
+        tax_basis_points: The tax rate, in hundredths of a percent.
     """
     pay = earned - paid
     currency = job.fare.total.currency_code
@@ -225,7 +225,7 @@ def build_late_work_postings(
 def build_cancellation_postings(
     job: job_pb.Job, courier_id: str, row: policy_pb.CancellationRow | None
 ) -> types_pb.Postings | None:
-    """Return the postings of a cancellation: the client's fee, shared out, and the courier's compensation."""
+    """Return the postings for a cancellation fee and the courier's share and compensation, or None if all are zero."""
     if row is None:
         return None
 
@@ -253,7 +253,7 @@ def build_cancellation_postings(
 
 
 def build_tip_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
-    """Return the postings of a tip: the courier gets all of it."""
+    """Return the postings for a tip, which goes to the courier in full."""
     legs = [
         _build_leg(CLIENT, job.client_id, -amount, TIP),
         _build_leg(COURIER, job.courier_id, amount, TIP, build_reason(types_pb.REASON_CODE_TIP)),
@@ -262,7 +262,7 @@ def build_tip_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
 
 
 def build_expense_postings(job: job_pb.Job, courier_id: str, expense: job_pb.Expense) -> types_pb.Postings:
-    """Return the postings of an expense: the client refunds all of it to the courier."""
+    """Return the postings for an expense, which the client reimburses to the courier in full."""
     why = build_reason(types_pb.REASON_CODE_EXPENSE_REFUNDED, _describe_expense_kind(expense.kind))
     legs = [
         _build_leg(CLIENT, job.client_id, -expense.minor_units, EXPENSE),
@@ -276,7 +276,7 @@ def _describe_expense_kind(kind: job_pb.ExpenseKind.ValueType) -> Value:
 
 
 def build_top_up_postings(courier_id: str, currency: str, line: types_pb.PriceLine | None) -> types_pb.Postings | None:
-    """Return the postings of a guarantee that tops up pay, or None without a line."""
+    """Return the postings for a top-up to the pay floor, or None if ``line`` is None."""
     if line is None:
         return None
     return build_platform_payment(COURIER, courier_id, currency, line)
@@ -285,7 +285,7 @@ def build_top_up_postings(courier_id: str, currency: str, line: types_pb.PriceLi
 def build_adjustment_postings(
     account: types_pb.Account.ValueType, holder_id: str, currency: str, amount: int, why: Reason
 ) -> types_pb.Postings | None:
-    """Return the postings that compensate a courier or a client, or None for 0."""
+    """Return the postings that compensate a courier or a client, or None if the amount is zero."""
     if not amount:
         return None
 
@@ -294,13 +294,13 @@ def build_adjustment_postings(
 
 
 def compute_refundable(job: job_pb.Job) -> int:
-    """Return what the client of an ended job has paid and not got back yet, in minor units."""
+    """Return what the client paid for an ended job, less refunds so far, in minor units."""
     paid = job.money.fare_minor_units + job.money.tip_minor_units + job.money.expenses_minor_units
     return max(paid - job.money.refunded_minor_units, 0)
 
 
 def build_refund_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
-    """Return the postings of a refund. The platform bears it, less the reversed tax. The courier keeps the pay."""
+    """Return the postings for a refund, which the platform funds net of reversed tax. Courier pay is unaffected."""
     kind = REFUND
     refunded = job.money.refunded_minor_units
     tax = _compute_refunded_tax(job, refunded + amount) - _compute_refunded_tax(job, refunded)
@@ -314,9 +314,9 @@ def build_refund_postings(job: job_pb.Job, amount: int) -> types_pb.Postings:
 
 
 def _compute_refunded_tax(job: job_pb.Job, refunded: int) -> int:
-    """Return how much of a job's tax is reversed once the client has got back ``refunded`` minor units.
+    """Return how much of a job's tax is reversed once refunds total ``refunded`` minor units.
 
-    Refunds reduce the fare first, and its tax in proportion. Tips and expenses include no tax.
+    Refunds apply to the fare first, and reduce its tax proportionally. Tips and expenses are not taxed.
     """
     fare = job.money.fare_minor_units
     if not fare:
@@ -325,7 +325,7 @@ def _compute_refunded_tax(job: job_pb.Job, refunded: int) -> int:
 
 
 def build_charge_postings(job: job_pb.Job, charge: int, pay: int, tax_basis_points: int) -> types_pb.Postings:
-    """Return the postings of a charge that an operator adds to a fare. ``pay``: the courier's part of it."""
+    """Return the postings for a charge that an operator adds to a fare. ``pay`` is the courier's share of it."""
     tax = compute_included_tax(charge, tax_basis_points)
     legs = [
         _build_leg(CLIENT, job.client_id, -charge, BASE),
@@ -337,7 +337,7 @@ def build_charge_postings(job: job_pb.Job, charge: int, pay: int, tax_basis_poin
 
 
 def build_cash_fare_postings(job: job_pb.Job, old_fare: int, fare: int, tax_basis_points: int) -> types_pb.Postings:
-    """Return the postings that change the fare of a failed ride to what was paid in the car. The pay stays."""
+    """Return the postings that set a failed ride's fare to the amount paid in the car. Courier pay is unaffected."""
     difference = fare - old_fare
     tax = compute_included_tax(fare, tax_basis_points) - compute_included_tax(old_fare, tax_basis_points)
     legs = [
@@ -354,7 +354,7 @@ def build_difference_postings(
     posted: Iterable[types_pb.Posting],
     platform_line: types_pb.PriceLineKind.ValueType = BASE,
 ) -> types_pb.Postings:
-    """Return the postings that turn the ``posted`` legs into the ``billed`` ones. The platform takes the remainder."""
+    """Return the postings that adjust the ``posted`` legs to match ``billed``. The platform absorbs the difference."""
     legs = [leg for leg in subtract(billed, posted) if leg.account != PLATFORM]
     for leg in legs:
         if leg.holder_id and not get_why(leg):
@@ -365,9 +365,9 @@ def build_difference_postings(
 
 
 def subtract(billed: Iterable[types_pb.Posting], posted: Iterable[types_pb.Posting]) -> list[types_pb.Posting]:
-    """Return the differences that are not 0, by account, holder and kind of line.
+    """Return the non-zero differences between ``billed`` and ``posted``, by account, holder, line kind and held flag.
 
-    A billed leg for which nothing is posted stays as it is, with its arithmetic.
+    A billed leg with no posted counterpart is returned unchanged, so it keeps the reason that explains its amount.
     """
     sums: Counter[tuple[types_pb.Account.ValueType, str, types_pb.PriceLineKind.ValueType, bool]] = Counter()
     for leg in posted:
@@ -390,7 +390,7 @@ def subtract(billed: Iterable[types_pb.Posting], posted: Iterable[types_pb.Posti
 
 
 def build_review_pay_postings(reviewer_id: str, currency: str, amount: int, why: Reason) -> types_pb.Postings | None:
-    """Return the postings of a reviewer's pay for one review, or None for 0."""
+    """Return the postings that pay a reviewer for one review, or None if the amount is zero."""
     if not amount:
         return None
 
@@ -401,7 +401,7 @@ def build_review_pay_postings(reviewer_id: str, currency: str, amount: int, why:
 def build_platform_payment(
     account: types_pb.Account.ValueType, holder_id: str, currency: str, line: types_pb.PriceLine
 ) -> types_pb.Postings:
-    """Return the postings of an amount that the platform pays to one account."""
+    """Return the postings for a payment from the platform to a single account."""
     legs = [
         _build_leg(account, holder_id, line.minor_units, line.kind, get_why(line)),
         _build_leg(PLATFORM, "", -line.minor_units, line.kind),
@@ -410,7 +410,7 @@ def build_platform_payment(
 
 
 def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
-    """Record the totals of an ended job: fare = pay + tax + platform. Tips stay as they are."""
+    """Record an ended job's totals, where fare = pay + tax + platform. Tips are left unchanged."""
     totals = job.money
     totals.expenses_minor_units = sum(expense.minor_units for expense in job.expenses)
     record(totals, postings)
@@ -419,7 +419,7 @@ def settle(job: job_pb.Job, postings: types_pb.Postings) -> None:
 
 
 def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
-    """Add new postings to the totals of a job, including the pay that they hold for a review or release."""
+    """Add postings to a job's totals, and update its held amount for any pay that they hold or release."""
     add_to_totals(totals, postings)
     for leg in postings.legs[:]:
         if leg.held and leg.account == COURIER:
@@ -427,7 +427,7 @@ def record(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
 
 
 def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
-    """Add the postings of a job's end, or of released money, to the job's totals."""
+    """Add postings to a job's fare, pay, tax, platform, surge and expense totals."""
     sums = [0] * ACCOUNT_COUNT
     for leg in postings.legs[:]:
         account = leg.account
@@ -451,18 +451,18 @@ def add_to_totals(totals: job_pb.JobMoney, postings: types_pb.Postings) -> None:
 
 
 def compute_included_tax(fare: int, basis_points: int) -> int:
-    """Return the tax that a fare includes: fare x rate / (1 + rate)."""
+    """Return the tax included in a fare: fare x rate / (1 + rate)."""
     return div_round_half_up(fare * basis_points, BASIS_POINTS + basis_points)
 
 
 def sum_earnings(postings: types_pb.Postings, courier_id: str) -> int:
-    """Return what a courier earns by the postings, without tips and refunded expenses, in minor units."""
+    """Return a courier's earnings from the postings in minor units, excluding tips and reimbursed expenses."""
     return _sum_pay_legs(postings.legs[:], courier_id)
 
 
 def sum_earnings_with_held(postings: types_pb.Postings, courier_id: str) -> int:
-    """Return a courier's earnings with the held pay. Floors count it as earned, so that they do not pay it again."""
-    # A leg with ``held`` reverses an earlier leg or releases it again, so the other legs add up to the full pay.
+    """Return a courier's earnings including held pay. Pay floors count held pay as earned to avoid paying it twice."""
+    # Legs marked ``held`` only hold or release pay posted by other legs, so the unmarked legs sum to the full pay.
     return _sum_pay_legs([leg for leg in postings.legs[:] if not leg.held], courier_id)
 
 
@@ -472,7 +472,7 @@ def _sum_pay_legs(legs: Iterable[types_pb.Posting], courier_id: str) -> int:
 
 
 def compute_imbalance(postings: types_pb.Postings) -> int:
-    """Return 0 if the postings balance. Otherwise return the sum of the legs, or of the transfers if that is 0."""
+    """Return 0 if the postings balance, otherwise the sum of the legs, or of the transfers if the legs balance."""
     sum_of_legs = sum(leg.minor_units for leg in postings.legs)
     if sum_of_legs:
         return sum_of_legs
@@ -509,6 +509,6 @@ def _build_leg(
 
 
 def select_statement_legs(postings: types_pb.Postings) -> list[types_pb.Posting]:
-    """Return the pay lines of couriers and reviewers, and the transfers of everybody."""
+    """Return the entries shown on statements: courier and reviewer pay, and all personal transfers."""
     pay = [leg for leg in postings.legs if leg.account in WORKERS]
     return pay + [transfer for transfer in postings.transfers if transfer.holder_id]

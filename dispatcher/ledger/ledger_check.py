@@ -19,7 +19,7 @@ from gig.v1 import types_pb2 as types_pb
 
 CLIENT = types_pb.ACCOUNT_CLIENT
 COURIER = types_pb.ACCOUNT_COURIER
-# Events that settle what a job costs and pays; tips and contests may follow.
+# Events that finalise a job's fare and pay. Tips and contests may still follow.
 _SETTLING = require_known_keys(
     ("job_completed", "job_cancelled", "job_failed"),
     BODIES,
@@ -29,28 +29,28 @@ _SETTLING = require_known_keys(
 
 @dataclass(slots=True, kw_only=True)
 class LedgerCheck:
-    """Check every event in order, with a sentence for each wrong amount.
+    """Checks events in order against these invariants, and reports each incorrect amount.
 
-    - The legs of an event add up to zero, are in the market's currency and name their account holder.
-    - Workers' legs show their arithmetic.
-    - A job is settled once.
-    - A completed or returned job charges the client what was quoted and pays the courier what was offered, each with
-      waiting at the pickup and the pay guarantee of the job. Another failed job charges at most its fare.
-    - The courier gets all of a tip and of an expense.
+    - An event's legs sum to zero, use the market's currency and identify their account holder.
+    - Every leg for a worker has a reason that shows how it was calculated.
+    - A job is settled only once.
+    - For a completed or returned job, the client pays the quoted fare and the courier receives the offered pay, plus
+      waiting time and, for the courier, any per-job top-up. Other failed jobs cost at most their fare.
+    - Tips and expenses go to the courier in full.
     - Refunds never exceed what the client has paid for the job.
-    - A settlement has a reference. Unless it is for one month, it never exceeds the balance of its account.
-    - A reversal is the opposite of an entry that is not reversed yet.
+    - A settlement has a reference, and never exceeds the account balance unless it is for a specific month.
+    - A reversal exactly cancels an entry that has not already been reversed.
     - Held money counts as paid, and a review releases no more than was held.
-    - A courier who is paid by the hour gets nothing for a job. The postings of a shift add up to its time x its wage.
-    - The postings of a corrected job add up to its record (``CorrectionCheck``).
+    - Hourly couriers are not paid per job. A shift's postings add up to the time worked times the hourly wage.
+    - A corrected job's postings match its record (see ``CorrectionCheck``).
 
     Attributes:
-        accounts: The total of each account.
-        lines: The workers' pay by kind of line.
-        workers: The total of each worker.
-        refunded: The total of the clients' refunds.
-        balances: The accounts that are open.
-        held: By courier and job, the money that is held and not released.
+        accounts: The total for each account.
+        lines: Workers' pay by line kind.
+        workers: The total for each worker.
+        refunded: The total refunded to clients.
+        balances: The open accounts.
+        held: The money still on hold, by courier and job.
     """
 
     currency: str = ""
@@ -63,24 +63,24 @@ class LedgerCheck:
     balances: OpenAccounts = field(default_factory=dict)
     held: Counter[tuple[str, str]] = field(default_factory=Counter)
 
-    # By job: the fare and the pay that its settlement must match.
+    # The fare and pay expected when each job is settled, by job ID.
     _fares: dict[str, int] = field(default_factory=dict)
     _pays: dict[str, int] = field(default_factory=dict)
-    # By job: what its client has paid, less refunds.
+    # What the client has paid, net of refunds, by job ID.
     _charged: dict[str, int] = field(default_factory=dict)
-    # By sequence: what each payment, write-off and netting has changed, unless it is reversed.
+    # The balance changes of each payment, write-off and netting that has not been reversed, by sequence number.
     _entries: dict[int, Counter[tuple[str, types_pb.Account.ValueType]]] = field(default_factory=dict)
     _settled: set[str] = field(default_factory=set)
     # The hourly wage by courier.
     _hourly_wages: dict[str, int] = field(default_factory=dict)
-    # By job and courier, for goods that were kept: whether each of the shifts was paid by the hour.
+    # For goods kept between shifts: whether each shift was paid hourly, by job ID and courier ID.
     _kept: dict[tuple[str, str], list[bool]] = field(default_factory=dict)
     # The posted wages by shift.
     _wages: Counter[int] = field(default_factory=Counter)
     _corrections: CorrectionCheck = field(default_factory=CorrectionCheck)
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
-        """Yield a sentence for each amount of the event that is wrong."""
+        """Yield an error message for each incorrect amount in the event."""
         self.events += 1
         name = event.WhichOneof("body") or ""
         body = getattr(event, name)
@@ -102,7 +102,7 @@ class LedgerCheck:
             self._wages[shift.shift_id] += _sum_legs(body.postings, COURIER)
             violations += _check_amount("the shift is paid", self._wages[shift.shift_id], compute_gross(shift))
 
-        # An entry is checked against the balances before its own postings.
+        # Check the entry before applying its postings to the balances.
         if name == "operator_acted" and body.intervention.person_id:
             violations += self._check_entry(event.sequence, body)
         if postings is not None:
@@ -112,7 +112,7 @@ class LedgerCheck:
             yield f"event {event.sequence} ({name}): {violation}"
 
     def _record_prices(self, body: object) -> None:
-        """Keep the fares that were quoted and the pay that was offered."""
+        """Track the quoted fares and offered pay that later postings must match."""
         match body:
             case events_pb.PolicySet():
                 self.currency = body.policy.currency_code
@@ -126,7 +126,7 @@ class LedgerCheck:
             case events_pb.StopChanged():
                 self._fares[body.job.job_id] = body.job.fare.total.minor_units
                 self._pays[body.job.job_id] = body.job.pay.total.minor_units
-            case events_pb.JobHandedOver():  # the last driver enters the taximeter's amount again
+            case events_pb.JobHandedOver():  # the last driver re-enters the taximeter amount
                 self._fares[body.job_id] = body.job.fare.total.minor_units
             case events_pb.JobReleased() if body.job_id in self._fares:
                 # The client no longer pays for this courier's detour to a moved pickup.
@@ -139,13 +139,13 @@ class LedgerCheck:
                 self._kept.setdefault((body.job_id, body.courier_id), []).append(is_hourly)
 
     def _check_refund(self, body: object) -> Iterator[str]:
-        """Count what the client of each job pays, and check that refunds do not exceed it."""
+        """Track what the client has paid for each job, and check that refunds do not exceed it."""
         job_id = get_posting_subjects(body)[0]
         postings = getattr(body, "postings", None)
         if not job_id or postings is None:
             return
 
-        # Compensation that a reviewer awards is not a refund of what the client has paid.
+        # Compensation awarded by a reviewer does not count as a refund.
         legs = [leg for leg in postings.legs if leg.account == CLIENT and leg.line != ADJUSTMENT]
         refund = sum(leg.minor_units for leg in legs if leg.line == REFUND)
         self.refunded += refund
@@ -169,8 +169,8 @@ class LedgerCheck:
 
         self._entries[sequence] = changes
 
-        # A settlement may exceed the balance if it is for one month, which other months can offset, or if the same
-        # entry includes a netting.
+        # A settlement may exceed the balance if it is for a specific month, which other months can offset, or if the
+        # same entry includes a netting.
         is_offset = intervention.HasField("settled_month") or len({transfer.line for transfer in transfers}) > 1
         for transfer in transfers:
             holder_id = transfer.holder_id
@@ -185,9 +185,9 @@ class LedgerCheck:
                 yield f"the settlement of {holder_id} has no reference"
 
     def _check_held(self, body: object) -> Iterator[str]:
-        """Count the money that is held for each courier and job, and check that no more of it is released."""
+        """Track the money held for each courier and job, and check that releases do not exceed it."""
         if isinstance(body, events_pb.ReviewOpened) and body.review.held_pay:
-            # In older logs, only the review has the held pay.
+            # Older logs record held pay only on the review, not in postings.
             key = body.review.subject_id, body.review.job_id
             self.held.setdefault(key, sum(line.minor_units for line in body.review.held_pay))
 
@@ -244,7 +244,7 @@ class LedgerCheck:
             by_hour = self._kept.pop((job_id, body.courier_id), [bool(self._hourly_wages.get(body.courier_id))])
             if all(by_hour):
                 pay = 0
-            elif by_hour[0]:  # the offer has stated no pay
+            elif by_hour[0]:  # the offer did not specify any pay
                 pay = paid
 
             yield from _check_amount(f"the client of job {job_id} is charged", -_sum_legs(body.postings, CLIENT), fare)
@@ -252,7 +252,7 @@ class LedgerCheck:
 
 
 def _check_passed_on(body: object) -> Iterator[str]:
-    """Check that the courier gets all of a tip or an expense."""
+    """Check that tips and expenses are passed on to the courier in full."""
     if isinstance(body, events_pb.TipAdded):
         tip = -_sum_legs(body.postings, CLIENT)
         share = _sum_legs(body.postings, COURIER)
@@ -265,7 +265,7 @@ def _check_passed_on(body: object) -> Iterator[str]:
 
 
 def _sum_charged_fare(postings: types_pb.Postings) -> int:
-    """Return what the client pays besides a cancellation fee, which can exceed a low fare."""
+    """Return what the client pays, excluding any cancellation fee, since the fee can exceed a low fare."""
     fare_legs = [leg for leg in postings.legs if leg.line != CANCELLATION]
     return -_sum_legs(types_pb.Postings(legs=fare_legs), CLIENT)
 
@@ -280,7 +280,7 @@ def _check_amount(description: str, actual: int, expected: int) -> Iterator[str]
 
 
 def check_ledger(events: Iterable[events_pb.Event]) -> tuple[LedgerCheck, list[str]]:
-    """Return the totals of a log, and a sentence for each wrong amount."""
+    """Check a whole log, and return its totals and an error message for each incorrect amount."""
     ledger = LedgerCheck()
     violations = [violation for event in events for violation in ledger.check(event)]
     return ledger, violations

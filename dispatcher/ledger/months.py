@@ -16,9 +16,9 @@ from dispatcher.ledger.journal import CLIENT, EXPENSE, TAX, TIP, WAGES
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import types_pb2 as types_pb
 
-# The names of the amounts, in the order of the contract.
+# The MonthAmounts field names, in declaration order.
 AMOUNTS = tuple(field.name for field in months_pb.MonthAmounts.DESCRIPTOR.fields)
-# The amount to which a kind of line belongs. All other kinds are parts of a fare or of pay.
+# Maps line kinds to MonthAmounts fields. All other kinds are fare or pay components, and count as "work".
 _AMOUNT_OF_LINE = {
     types_pb.PRICE_LINE_KIND_CANCELLATION: "cancellations",
     types_pb.PRICE_LINE_KIND_TOP_UP: "guarantees",
@@ -38,7 +38,7 @@ _TOTAL = AMOUNTS[: AMOUNTS.index("total")]
 
 @dataclass(frozen=True, slots=True)
 class Month:
-    """A calendar month, such as "2027-01". It lasts from ``start_us`` until before ``end_us``, in market time."""
+    """A calendar month, such as "2027-01", from ``start_us`` (inclusive) to ``end_us`` (exclusive) in market time."""
 
     name: str
     start_us: int
@@ -46,7 +46,7 @@ class Month:
 
 
 def resolve_month(name: str, zone: tzinfo, now_us: int) -> Month:
-    """Return the month with a name, or the present month for an empty name."""
+    """Return the month for a "YYYY-MM" name, or the month containing ``now_us`` if the name is empty."""
     if not name:
         name = f"{datetime.fromtimestamp(now_us // SECOND, zone):%Y-%m}"
 
@@ -57,15 +57,15 @@ def resolve_month(name: str, zone: tzinfo, now_us: int) -> Month:
 
 
 def get_account_sign(account: types_pb.Account.ValueType) -> int:
-    """Return the factor between the amounts of a month and the balance of an account."""
+    """Return the sign (1 or -1) that converts between an account's balance and its monthly amounts."""
     return -1 if account in (CLIENT, accounts.COURIER_CASH) else 1
 
 
 def compute_month_amounts(postings: types_pb.Postings) -> dict[tuple[str, types_pb.Account.ValueType], Counter[str]]:
-    """Return the amounts of an event's postings by person and account. ``open`` is the change of the balance."""
+    """Return an event's contribution to the monthly amounts, by person and account. ``open`` is the balance change."""
     amounts_by_account: dict[tuple[str, types_pb.Account.ValueType], Counter[str]] = defaultdict(Counter)
     for posting in (*postings.legs, *postings.transfers):
-        if not posting.holder_id or posting.line == WAGES:  # a month takes its wages from the timesheet
+        if not posting.holder_id or posting.line == WAGES:  # monthly wages come from the timesheet
             continue
 
         amounts = amounts_by_account[posting.holder_id, posting.account]
@@ -79,7 +79,7 @@ def compute_month_amounts(postings: types_pb.Postings) -> dict[tuple[str, types_
     for (_, account), amounts in amounts_by_account.items():
         amounts["total"] = sum(amounts[name] for name in _TOTAL)
         amounts["open"] = amounts["total"] + amounts["payments"] + amounts["write_offs"] + amounts["netted"]
-        if account == CLIENT:  # the postings of an event concern at most one client
+        if account == CLIENT:  # an event's postings involve at most one client
             amounts["tax"] = sum(leg.minor_units for leg in postings.legs if leg.account == TAX)
 
     return amounts_by_account

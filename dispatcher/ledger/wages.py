@@ -10,17 +10,17 @@ from gig.v1.months_pb2 import Shift, ShiftClaim
 
 
 def compute_worked_s(times: Shift | ShiftClaim) -> int:
-    """Return the seconds from the start of a shift to its end, without the breaks."""
+    """Return the length of a shift in seconds, excluding breaks."""
     return max(times.end_time.seconds - times.start_time.seconds - times.breaks.seconds, 0)
 
 
 def compute_gross(shift: Shift) -> int:
-    """Return the wages of a shift in minor units, from its times and its hourly wages."""
+    """Return a shift's gross wages in minor units."""
     return sum(div_round_half_up(wage * seconds, 3600) for wage, seconds in _split_by_wage(shift))
 
 
 def build_wage_postings(shift: Shift, courier_id: str, currency: str, posted: int = 0) -> types_pb.Postings:
-    """Return the postings of a shift's wages, less the minor units that are ``posted`` for it already."""
+    """Return the postings for a shift's wages, less the amount already ``posted``, in minor units."""
     postings = types_pb.Postings()
     for wage, seconds in _split_by_wage(shift):
         values = Value(seconds=seconds), to_money_value(wage, currency)
@@ -37,7 +37,7 @@ def build_wage_postings(shift: Shift, courier_id: str, currency: str, posted: in
 
 
 def _split_by_wage(shift: Shift) -> list[tuple[int, int]]:
-    """Return each hourly wage of a shift with the seconds that earn it."""
+    """Split a shift into (hourly wage, seconds worked) pairs."""
     next_day_s = shift.next_day_worked.seconds
     first_day = shift.hourly_wage, compute_worked_s(shift) - next_day_s
     return [first_day, (shift.next_day_wage, next_day_s)] if next_day_s else [first_day]

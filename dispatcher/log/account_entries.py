@@ -25,24 +25,24 @@ from gig.v1 import months_pb2 as months_pb
 
 # --- Write
 
-# A payment that names no month is applied to the open amounts of at most this many earlier months.
+# A payment that does not specify a month is applied to the outstanding amounts of at most this many earlier months.
 EARLIER_MONTHS = 24
 
 
 @dataclass(slots=True)
 class Entries:
-    """The entries of some events, ready to write.
+    """The ledger entries for a batch of events, ready to be written.
 
     Attributes:
-        rows: The columns of the query project_accounts.
-        settlements: The queries to run after it, with their arguments.
+        rows: The rows to insert with the ``project_accounts`` query.
+        settlements: The queries to run after the insert, as (name, arguments) pairs.
     """
 
     rows: list[tuple[Any, ...]] = field(default_factory=list)
     settlements: list[tuple[str, tuple[Any, ...]]] = field(default_factory=list)
 
     def add(self, event: events_pb.Event, body: Any) -> None:
-        """Add the entries of an event with postings."""
+        """Add the entries for an event that has postings."""
         intervention = event.operator_acted.intervention
         time = to_sql_time(timestamp_us(event.time))
         settled = intervention.settled_month
@@ -64,7 +64,7 @@ class Entries:
                 )
                 self.settlements.append(("settle_period", (*entry, *month_bounds, settled.last_sequence)))
             elif not settled.month and intervention.direction:
-                # A payment, write-off or netting that names no month covers the oldest open amounts first.
+                # A payment, write-off or netting without a month is applied to the oldest outstanding amounts first.
                 if intervention.time_zone:
                     earlier = _list_earlier_months(ZoneInfo(intervention.time_zone), timestamp_us(event.time))
                     self.settlements.append(("pay_earlier_months", (*entry, *earlier)))
@@ -72,7 +72,7 @@ class Entries:
 
 
 def _list_earlier_months(zone: ZoneInfo, now_us: int) -> tuple[list[Any], ...]:
-    """Return the names, the starts and the ends of the months before the present one."""
+    """Return parallel lists of names, start times and end times for the months before the current one."""
     # With an empty name, resolve_month returns the month that contains the given time.
     months = [resolve_month("", zone, resolve_month("", zone, now_us).start_us - 1)]
     while len(months) < EARLIER_MONTHS:
@@ -89,7 +89,7 @@ def _list_earlier_months(zone: ZoneInfo, now_us: int) -> tuple[list[Any], ...]:
 
 
 class Detail(IntEnum):
-    """What one row of a month sums."""
+    """The granularity at which a month's entries are summed."""
 
     ACCOUNTS = 0
     PERIODS = 1
@@ -105,29 +105,29 @@ async def fetch_sums(
     after: Sequence[int] = (0, 0),
     limit: int | None = None,
 ) -> list[asyncpg.Record]:
-    """Return the sums of a month's entries.
+    """Sum a month's entries.
 
     Args:
-        pool: The database.
-        market_id: The market.
-        month: The month.
-        person_ids: Whose entries to sum; empty for everybody.
-        detail: What one row sums.
-        after: The account and the position of the last row of the previous page.
-        limit: The maximum number of rows; None for all.
+        pool: The connection pool.
+        market_id: The market ID.
+        month: The month to sum.
+        person_ids: The people to include, or empty for everyone.
+        detail: The granularity of the returned rows.
+        after: The pagination cursor: the account and position of the previous page's last row.
+        limit: The maximum number of rows, or None for no limit.
     """
     bounds = month.name, to_sql_time(month.start_us), to_sql_time(month.end_us)
     return await pool.fetch(query("month"), market_id, *bounds, person_ids, detail, *after, limit)
 
 
 def to_month_amounts(row: asyncpg.Record) -> months_pb.MonthAmounts:
-    """Return the amounts of a row."""
+    """Convert a ``fetch_sums`` row to a MonthAmounts message."""
     return months_pb.MonthAmounts(**{name: saturate(int(row[name])) for name in AMOUNTS})
 
 
 async def find_reversible_entry(
     pool: asyncpg.Pool, market_id: str, person_id: str, sequence: int
 ) -> events_pb.Event | None:
-    """Return an event if it is a payment, write-off or netting of the person that can still be reversed."""
+    """Return the event at ``sequence`` if it is a reversible payment, write-off or netting for the person, or None."""
     body = await pool.fetchval(query("reversible_entry"), market_id, sequence, person_id)
     return None if body is None else events_pb.Event.FromString(body)

@@ -34,7 +34,7 @@ _FIELDS: Mapping[str, Mapping[str, type]] = {
 }
 _TYPE_TEXTS = {str: "string", bool: "boolean", int: "whole number"}
 _STEPS = courier_pb.ProgressStep.keys()[1:]
-# The reports that each event at the pickup confirms, as (stop id, step). The id is 0 if a report names no stop.
+# The (stop ID, step) reports that each pickup event confirms. The ID is 0 if the report does not specify a stop.
 _AT_PICKUP = {
     "courier_arrived": ((0, "ARRIVED"), (PICKUP_ID, "ARRIVED")),
     "job_picked_up": ((0, "PICKED_UP"), (PICKUP_ID, "PICKED_UP"), (PICKUP_ID, "COMPLETED")),
@@ -44,7 +44,7 @@ _AT_PICKUP = {
 
 
 class AckLogError(ValueError):
-    """A file is not an acknowledgement log. The message names the line and the error."""
+    """The file is not a valid acknowledgement log. The message gives the line number and the problem."""
 
 
 def write_ack_log(path: Path, acks: Iterable[Ack]) -> None:
@@ -53,7 +53,7 @@ def write_ack_log(path: Path, acks: Iterable[Ack]) -> None:
 
 
 def read_ack_log(path: Path) -> Iterator[Ack]:
-    """Yield the acknowledgements of a file. Raise AckLogError or OSError."""
+    """Yield the acknowledgements in a file. Raise AckLogError if it is malformed, or OSError if it is unreadable."""
     with path.open("rb") as file:
         for number, raw in enumerate(file, start=1):
             try:
@@ -68,7 +68,7 @@ def read_ack_log(path: Path) -> Iterator[Ack]:
 
 
 def _find_violation(ack: Any) -> str:
-    """Return what is wrong with an acknowledgement, or an empty string."""
+    """Return an error message if an acknowledgement is invalid, otherwise an empty string."""
     if not isinstance(ack, dict) or not isinstance(ack.get("kind"), str) or ack["kind"] not in _FIELDS:
         return f"kind must be one of {', '.join(_FIELDS)}"
 
@@ -84,7 +84,7 @@ def _find_violation(ack: Any) -> str:
 
 
 def _is_text(value: str) -> bool:
-    """Return whether a string is free of lone surrogates, which JSON allows and protobuf refuses."""
+    """Return whether a string is free of lone surrogates, which JSON allows but protobuf rejects."""
     try:
         value.encode()
     except UnicodeEncodeError:
@@ -92,30 +92,30 @@ def _is_text(value: str) -> bool:
     return True
 
 
-# Outcomes that couriers choose. An offer that times out or is withdrawn has no answer.
+# Outcomes chosen by the courier. An offer that times out or is withdrawn was never answered.
 _ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED)
 
 
 @dataclass(slots=True)
 class AckCheck:
-    """Compares acknowledgements with a log: call ``check`` for every event in order, then ``missing``.
+    """Verifies acknowledgements against a log. Call ``check`` for every event in order, then call ``missing``.
 
-    Each acknowledged job must be on the log once, with the request that placed it (unless its client is erased). Each
-    acknowledged cancellation, answer and step must be on the log.
+    Each acknowledged job must appear in the log exactly once, with the request that placed it (unless its client has
+    been erased). Every acknowledged cancellation, answer and step must also be in the log.
     """
 
     acks: list[Ack]
     _secret: bytes = b""
-    # By call_key: the jobs that the request placed.
+    # The IDs of the jobs placed by each request, keyed by call_key.
     _placed: dict[bytes, list[str]] = field(default_factory=dict)
-    # Jobs of erased people: the erasure reduced the request to a hash.
+    # Jobs of erased clients, whose requests the erasure reduced to a hash.
     _without_request: set[str] = field(default_factory=set)
-    # By job, if its stops have changed: the id of each stop in order, with that of its first attempt.
+    # For jobs whose stops have changed: job ID -> stop ID (in route order) -> ID of the stop's first attempt.
     _stops: dict[str, dict[int, int]] = field(default_factory=dict)
     _confirmed: set[tuple[str, ...]] = field(default_factory=set)
 
     def check(self, event: events_pb.Event) -> None:
-        """Remember what an event confirms."""
+        """Record the writes that an event confirms."""
         if not self.acks:
             return
 
@@ -155,7 +155,7 @@ class AckCheck:
                     self._confirm(job, ((stop_id, step) for stop_id in (0, *stops)))
 
     def _confirm_late(self, body: events_pb.WorkReportedLate) -> None:
-        """Confirm late reports. The log has generic steps, such as COMPLETED where the app has sent PICKED_UP."""
+        """Confirm late reports. The log stores generic steps, such as COMPLETED where the app sent PICKED_UP."""
         for report in body.reports:
             step = name_or_number(courier_pb.ProgressStep, report.step).upper()
             if report.stop == PICKUP_ID:
@@ -165,7 +165,7 @@ class AckCheck:
                 self._confirm_at(body, report.stop, "ARRIVED_AT_DROPOFF" if step == "ARRIVED" else step)
 
     def _confirm_at(self, body: Any, stop_id: int, step: str) -> None:
-        """Confirm a step at a stop after the pickup, under each id that a report can use. 0 is the last stop."""
+        """Confirm a step at a stop after the pickup, under every ID that a report might use. 0 means the last stop."""
         stops = self._stops.get(body.job_id) or {DROPOFF_ID: DROPOFF_ID}
         last_id = list(stops)[LAST]
         stop_id = stop_id or last_id
@@ -177,13 +177,13 @@ class AckCheck:
             self._confirm(body, ((alias, step) for alias in (0, *aliases)))
 
     def _confirm(self, record: Any, reports: Iterable[tuple[int, str]]) -> None:
-        """Confirm reports, each a stop and a step. ``record`` has the ids of the job and its courier."""
+        """Confirm (stop ID, step) reports. ``record`` provides the job ID and courier ID."""
         self._confirmed.update(
             (f"PROGRESS_STEP_{step}", record.job_id, record.courier_id, str(stop)) for stop, step in reports
         )
 
     def missing(self) -> Iterator[str]:
-        """Yield a sentence for each acknowledgement that the log does not confirm."""
+        """Yield an error message for each acknowledgement that the log does not confirm."""
         for ack in self.acks:
             match ack["kind"]:
                 case "placed":
@@ -206,6 +206,6 @@ class AckCheck:
                         yield f"{ack['step']}{where} of job {ack['job_id']} was acknowledged, but is not on the log"
 
     def _find_placed_jobs(self, client_id: str, request_id: str) -> list[str]:
-        """Return the jobs that a client's request placed."""
+        """Return the IDs of the jobs placed by a client's request."""
         request = RequestKey(Role.CLIENT, client_id, "JobService/PlaceJob", (request_id,), 0)
         return self._placed.get(compute_idempotency_key(self._secret, request).call_key, [])

@@ -17,11 +17,11 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 
 @dataclass(frozen=True, slots=True)
 class Act:
-    """An action of an operator or reviewer.
+    """An action taken by an operator or reviewer.
 
     Attributes:
-        about: The person, review or setting, as text.
-        people: The ids of the people, if ``about`` names several.
+        about: A description of the action's target, such as a person, review or setting.
+        people: The IDs of the people affected, if ``about`` is not simply one person's ID.
     """
 
     person_id: str
@@ -32,7 +32,7 @@ class Act:
 
 
 def find_acts(event: events_pb.Event) -> Iterator[Act]:
-    """Yield the actions of operators and reviewers that an event records."""
+    """Yield the operator and reviewer actions recorded in an event."""
     kind = event.WhichOneof("body") or ""
     find = _ACTS.get(kind)
     if find is not None:
@@ -65,7 +65,7 @@ def _pair_blocked(_event: events_pb.Event, body: events_pb.PairBlocked) -> Itera
 
 
 def _review_opened(_event: events_pb.Event, body: events_pb.ReviewOpened) -> Iterator[Act]:
-    """Yield an action if an operator requested the review, not if a rule or a contest did."""
+    """Yield an action only if the review was requested by an operator, rather than opened by a rule or a contest."""
     if body.review.kind == transparency_pb.REVIEW_KIND_STANDING:
         for opener in body.review.decided_by_ids[:1]:
             yield Act(opener, Role.OPERATOR, "requested a review", body.review.subject_id)

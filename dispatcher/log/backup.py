@@ -19,12 +19,12 @@ _NAME = re.compile(r"(?P<market>[A-Za-z0-9._-]{1,64})-(?P<first>[0-9]{12})-(?P<l
 
 
 class BackupError(ValueError):
-    """A backup cannot be written or restored. The message says why, and what to do."""
+    """A backup cannot be written or restored. The message explains why and how to fix it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """A file of a backup, with the events ``first`` to ``last``."""
+    """One backup file, containing events ``first`` to ``last`` inclusive."""
 
     path: Path
     market_id: str
@@ -33,12 +33,12 @@ class Part:
 
 
 def find_parts(folder: Path, market_id: str = "", until: int | None = None) -> list[Part]:
-    """Return the files of a backup in order, without those that a later one replaces.
+    """Return a backup's files in order, skipping any that have been superseded.
 
     Args:
-        folder: The folder of the backup.
-        market_id: Needed only if the folder holds several markets.
-        until: The last event that is needed; None for all.
+        folder: The backup directory.
+        market_id: Required only if the directory contains backups of several markets.
+        until: The sequence number of the last event needed, or None for all events.
 
     Raises:
         BackupError: A file is missing, or the market is ambiguous.
@@ -79,7 +79,7 @@ def _list_files(folder: Path, market_id: str) -> list[Part]:
 
 
 def read_parts(parts: list[Part]) -> Iterator[events_pb.Event]:
-    """Yield all events of a backup. Raise LogFileError for a damaged file, or one that does not match its name."""
+    """Yield every event in a backup. Raise LogFileError if a file is damaged or does not match its name."""
     for part in parts:
         sequence = part.first - 1
         for event in read_log_part(part.path, sequence):

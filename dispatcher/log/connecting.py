@@ -18,15 +18,15 @@ from dispatcher.log.sql import DATABASE_ERRORS, query
 
 log = logging.getLogger(__name__)
 
-# Connection timeout per host if the URL has several, so that a dead machine delays a failover only a little.
+# Per-host connection timeout for multi-host URLs. It is short so that a dead host barely delays failover.
 HOST_LIMIT_S = 2.0
-# Connection timeout if the URL has one host.
+# Connection timeout for single-host URLs.
 SINGLE_HOST_LIMIT_S = 20.0
-# How many times ``check_sessions`` looks for its own lock: a pooler can alternate between server connections.
+# How many times ``check_sessions`` looks for its own lock, since a pooler may alternate between server connections.
 SESSION_CHECKS = 2
-# Seconds between two polls of each host's timeline.
+# The interval at which each host's timeline is polled.
 WATCH_EVERY_S = 0.5
-# SQLSTATE classes of a database, or a pooler, that does not let this user read the timeline.
+# SQLSTATE classes indicating that the database or pooler does not let this user read the timeline.
 NOT_SHOWN = ("0A", "26", "42", "55")
 REPLACED = (
     "this primary was replaced by a promoted replica, and is not used: stop it, or make it a replica. To go back to it "
@@ -35,7 +35,7 @@ REPLACED = (
 
 
 def split_url_by_host(url: str) -> list[str]:
-    """Return a URL for each host of ``postgresql://user:password@one:5432,two:5432/name?…``."""
+    """Split a multi-host URL such as ``postgresql://user:password@one:5432,two:5432/name?…`` into one URL per host."""
     match = re.fullmatch(r"([^:/]+://(?:[^/?#]*@)?)([^/?#]*)(.*)", url, re.DOTALL)
     if match is None:
         return [url]
@@ -46,11 +46,11 @@ def split_url_by_host(url: str) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """One history of a database.
+    """A PostgreSQL timeline, which identifies one branch of a database's history.
 
     Attributes:
-        system: The id that a primary shares with its replicas.
-        number: PostgreSQL's number of the timeline. Each promotion of a replica raises it.
+        system: The system identifier, which a primary shares with its replicas.
+        number: The timeline ID, which increases whenever a replica is promoted.
     """
 
     system: int
@@ -58,27 +58,27 @@ class Timeline:
 
 
 class Connector:
-    """Connects to a host of a URL that responds, has the wanted ``target_session_attrs``, and was not replaced.
+    """Connects to a host in the URL that is reachable, matches ``target_session_attrs`` and has not been replaced.
 
-    A primary was replaced if its database has a newer timeline. It may still accept writes, but they would be lost.
-    Each connection first tries the primary that worked last. ``timeline``: that of this primary, if known.
+    A primary counts as replaced once a newer timeline exists. It may still accept writes, but they would be lost.
+    The last known good primary is tried first, and the ``timeline`` attribute is its timeline, if known.
     """
 
     def __init__(self, url: str) -> None:
         self._urls = split_url_by_host(url)
         self._limit_s = SINGLE_HOST_LIMIT_S if len(self._urls) == 1 else HOST_LIMIT_S
         self.timeline: Timeline | None = None
-        # By host: its timeline, or None if it is a replica or does not respond.
+        # Each host's timeline, or None if the host is a replica or is unreachable.
         self._host_timelines: dict[str, Timeline | None] = {}
-        # By system: the number of its newest timeline.
+        # The newest timeline number seen for each system identifier.
         self._newest: dict[int, int] = {}
         self._connections: WeakKeyDictionary[asyncpg.Connection, Timeline] = WeakKeyDictionary()
-        # The time limits of the connections that are being opened, with their hosts.
+        # Maps the timeout of each in-flight connection attempt to its host.
         self._attempts: dict[asyncio.Timeout, str] = {}
         self._shows_timelines = True
 
     async def connect(self, **options: Any) -> asyncpg.Connection:
-        """Return a connection. ``options``: those of asyncpg.connect. Raises the error of the last host."""
+        """Open a connection, passing ``options`` to asyncpg.connect. If every host fails, raise the last error."""
         if len(self._urls) > 1 and not self._host_timelines:
             await asyncio.gather(*map(self._probe, self._urls))
 
@@ -105,11 +105,11 @@ class Connector:
         raise failure
 
     async def watch(self) -> None:
-        """Notice each promotion at once, also if the old primary hangs or keeps working. Run until cancelled."""
+        """Poll all hosts until cancelled, to detect promotions promptly even if the old primary hangs or stays up."""
         await asyncio.gather(*map(self._watch, self._urls))
 
     def note_timeline(self, timeline: Timeline) -> None:
-        """Learn that a timeline exists. End the connections to earlier ones, and refuse them from now on."""
+        """Record a timeline. If it is the newest, close connections to older timelines and reject them from now on."""
         newest_number = self._newest.setdefault(timeline.system, timeline.number)
         if timeline.number <= newest_number:
             return
@@ -122,7 +122,7 @@ class Connector:
                 connection.terminate()
         for attempt, url in self._attempts.items():
             if self._host_timelines.get(url) != timeline and not attempt.expired():
-                attempt.reschedule(0)  # its host may hang
+                attempt.reschedule(0)  # time out now, as the host may be hung
 
     def _is_replaced(self, timeline: Timeline | None) -> bool:
         return timeline is not None and timeline.number < self._newest[timeline.system]
@@ -134,14 +134,14 @@ class Connector:
                 connection = await asyncpg.connect(url, **options)
                 try:
                     return connection, await self._fetch_timeline(url, connection)
-                except BaseException:  # also if the time is up
+                except BaseException:  # including a timeout
                     connection.terminate()
                     raise
             finally:
                 del self._attempts[attempt]
 
     async def _fetch_timeline(self, url: str, connection: asyncpg.Connection) -> Timeline | None:
-        """Return the timeline of a host, and note it. A replica has none."""
+        """Fetch, record and return a host's timeline. Return None for a replica or if the timeline is unreadable."""
         row = None
         try:
             if self._shows_timelines:
@@ -157,7 +157,7 @@ class Connector:
         return timeline
 
     def _note_host(self, url: str, timeline: Timeline | None) -> None:
-        """Record a host's timeline, and move a primary that was not replaced to the front of the hosts."""
+        """Record a host's timeline, and move the current primary to the front of the host list."""
         before = self._host_timelines.get(url)
         self._host_timelines[url] = timeline
         if timeline is not None:
@@ -175,7 +175,7 @@ class Connector:
             self.timeline = self._host_timelines[primaries[0]]
 
     async def _probe(self, url: str, *, keep_polling: bool = False) -> None:
-        """Fetch and record a host's timeline. With ``keep_polling``, repeat that until the host fails."""
+        """Fetch and record a host's timeline. If ``keep_polling`` is set, repeat until the host fails."""
         try:
             connection, _ = await self._connect_to(url, target_session_attrs="any")
             try:
@@ -193,27 +193,27 @@ class Connector:
             await asyncio.sleep(WATCH_EVERY_S)
 
     async def pool(self, **options: Any) -> asyncpg.Pool:
-        """Return a pool of such connections. ``options``: those of asyncpg.create_pool.
+        """Create a pool that connects through this connector, passing ``options`` to asyncpg.create_pool.
 
-        Users of the pool must leave no locks or settings in a session: the pool only ends open transactions.
+        Callers must not leave locks or settings in a session, because the pool only rolls back open transactions.
         """
 
         async def reset(_connection: asyncpg.Connection) -> None:
-            """Do nothing. By default, asyncpg would make the caller wait for a reset query after each use."""
+            """Skip asyncpg's default reset query, which the caller would have to wait for after every use."""
 
         async def connect(*_url: str, **arguments: Any) -> asyncpg.Connection:
             return await self.connect(**arguments)
 
-        create: Any = asyncpg.create_pool  # its type does not allow a function with these arguments
+        create: Any = asyncpg.create_pool  # its type hints reject a callback with this signature
         pool: asyncpg.Pool = await create(connect=connect, reset=reset, **options)
         return pool
 
 
 async def check_sessions(connection: asyncpg.Connection, connector: Connector) -> None:
-    """Raise ClientConfigurationError if a pooler gives the session of this connection to others between transactions.
+    """Raise ClientConfigurationError if the connection goes through a pooler that shares sessions between clients.
 
-    The lock of a market belongs to a session. This check works without prepared statements, which such poolers also
-    break.
+    Market locks are session-scoped, so they need a dedicated session. The check avoids prepared statements, which
+    transaction-mode poolers also break.
     """
     lock = secrets.randbits(62)
     find_lock = f"SELECT 1 FROM pg_locks WHERE pid = pg_backend_pid() AND {_build_lock_condition(lock)}"
@@ -236,5 +236,5 @@ async def check_sessions(connection: asyncpg.Connection, connector: Connector) -
 
 
 def _build_lock_condition(lock: int) -> str:
-    """Return a condition on pg_locks, which has the two halves of a bigint key in two columns."""
+    """Return a pg_locks condition for an advisory lock. pg_locks splits a bigint key across two columns."""
     return f"locktype = 'advisory' AND objsubid = 1 AND classid = {lock >> 32} AND objid = {lock & 0xFFFFFFFF}"

@@ -14,7 +14,7 @@ from gig.v1 import events_pb2 as events_pb
 
 
 def format_event_line(event: events_pb.Event) -> str:
-    """Return an event as a short line, such as "12 2026-01-05T08:00:00Z courier_online courier bo"."""
+    """Format an event as a one-line summary, such as "12 2026-01-05T08:00:00Z courier_online courier bo"."""
     kind = event.WhichOneof("body") or ""
     body = getattr(event, kind)
 
@@ -29,7 +29,7 @@ def format_event_line(event: events_pb.Event) -> str:
 
 
 def as_data(event: events_pb.Event) -> dict[str, Any]:
-    """Return an event with its whole content, for JSON."""
+    """Convert an event, including its body, to a JSON-serialisable dict."""
     kind = event.WhichOneof("body")
     return {
         "sequence": event.sequence,
@@ -40,14 +40,14 @@ def as_data(event: events_pb.Event) -> dict[str, Any]:
 
 
 def body_to_dict(event: events_pb.Event) -> dict[str, Any]:
-    """Return the body of an event in the JSON mapping of Protocol Buffers, with the names of the contract.
+    """Convert an event's body to a dict using the protobuf JSON mapping, keeping the original field names.
 
-    Reasons become English sentences.
+    Reasons are rendered as English sentences, and secrets are redacted.
     """
     body = copy_with_sentences(event_body(event))
     try:
         content = json_format.MessageToDict(body, preserving_proto_field_name=True)
-    except (ValueError, json_format.SerializeToJsonError):  # a time out of range has no JSON form
+    except (ValueError, json_format.SerializeToJsonError):  # out-of-range times cannot be represented in JSON
         content = json_format.MessageToDict(clamp_times(body), preserving_proto_field_name=True)
 
     return content | dict.fromkeys(SECRETS & content.keys(), REMOVED)

@@ -17,9 +17,9 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
-# Decimals of a degree in positions where the policy does not set them: about 1 km.
+# Decimal places kept in coordinates unless the policy overrides it. Two places are about 1 km.
 DEFAULT_DECIMALS = 2
-# Makes the pseudonyms of the feed differ from all other hashes with the market's secret.
+# Domain separator that keeps feed pseudonyms distinct from other hashes keyed with the market's secret.
 PURPOSE = b"change feed"
 
 
@@ -31,11 +31,11 @@ def get_feed_decimals(policy: policy_pb.Policy) -> int:
 
 
 class FeedRedaction:
-    """Redacts the events of one market.
+    """Redacts one market's events.
 
     Args:
         secret: The market's secret.
-        decimals: The decimal places that coordinates keep.
+        decimals: The number of decimal places to keep in coordinates.
     """
 
     def __init__(self, secret: bytes, decimals: int) -> None:
@@ -44,19 +44,19 @@ class FeedRedaction:
 
     def redact(self, event: events_pb.Event) -> events_pb.Event:
         """Redact an event in place, and return it."""
-        # A newer writer can have personal data in fields that this version lacks.
-        event.DiscardUnknownFields()  # type: ignore[attr-defined]  # the stubs lack it
+        # A newer writer may store personal data in fields that this version does not recognise.
+        event.DiscardUnknownFields()  # type: ignore[attr-defined]  # missing from the stubs
         self._redact_coordinates(event)
         self._names.rewrite(event)
 
         rewrite_places(event, round_to_decimals(self.decimals))
         if self.decimals < BLOCK_DIGITS:
             for surge in find_messages(event, job_pb.JobSurge):
-                surge.ClearField("cell")  # cells can be as small as a block
+                surge.ClearField("cell")  # cells can be as small as a city block
         return event
 
     def _redact_coordinates(self, event: events_pb.Event) -> None:
-        """Remove requests, and redact coordinates that are not in a ``Position``."""
+        """Remove the request, and redact coordinates stored outside ``Position`` messages."""
         event.ClearField("request")
 
         if event.HasField("courier_online"):
@@ -74,8 +74,8 @@ class FeedRedaction:
 
 
 def as_json(market_id: str, event: events_pb.Event) -> bytes:
-    """Return the body of the message for a redacted event."""
-    # "type", "timestamp" and "data" are the names that the Standard Webhooks specification recommends.
+    """Serialise a redacted event as a JSON message body."""
+    # The Standard Webhooks specification recommends the keys "type", "timestamp" and "data".
     data: dict[str, Any] = {
         "type": event.WhichOneof("body"),
         "timestamp": event.time.ToJsonString(),

@@ -14,10 +14,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import BinaryIO, cast
 
-from google.protobuf import proto  # type: ignore[attr-defined]  # its types are missing
+from google.protobuf import proto  # type: ignore[attr-defined]  # missing from the stubs
 from google.protobuf.descriptor_pb2 import DescriptorProto
 from google.protobuf.message import DecodeError, Message
-from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # the stubs lack it
+from google.protobuf.unknown_fields import UnknownFieldSet  # type: ignore[import-not-found]  # missing from the stubs
 
 from dispatcher.core.errors import DamagedLog, describe_damage_remedy
 from dispatcher.core.events import WITH_POSTINGS
@@ -32,26 +32,26 @@ TOO_OLD = (
     "is from a version of gig-dispatch before 0.3.0: export it or back it up again with version 0.3.0 "
     "(after gig restore, if you have only a backup)"
 )
-# The accounts and lines of the transfers of cash before version 0.3.0.
+# The (account, line kind) pairs that cash transfers used before version 0.3.0.
 _OLD_CASH_TRANSFERS = {(COURIER, CASH_FARE), (COURIER, CASH_ON_DELIVERY), (CLIENT, CASH_ON_DELIVERY)}
 
-# Largest event that is read, in bytes. A round with 10,000 couriers has a few hundred thousand.
+# The maximum event size when reading. A round with 10,000 couriers takes a few hundred kilobytes.
 MAX_EVENT_BYTES = 256 << 20
-# Bytes that are read at once.
+# The read buffer size.
 BLOCK_BYTES = 1 << 20
-# The most bytes of a varint.
+# The maximum length of a varint.
 MAX_VARINT_BYTES = 10
 # Errors that reading a damaged file can raise.
 DAMAGE_ERRORS = (DecodeError, ValueError, IndexError, EOFError, OSError, zlib.error)
 
 
-# --- Unusable events, of files and of the database
+# --- Invalid events, in files or the database
 
 
 def find_event_violation(event: events_pb.Event) -> str:
-    """Return what makes an event unusable, as the end of a sentence. Return an empty string for a usable event."""
+    """Return why an event is invalid, as a phrase such as "has no content", or an empty string if it is valid."""
     if event.WhichOneof("body") is None:
-        # A kind of event that this version does not know is an unknown field.
+        # An event kind added in a newer version is parsed as an unknown field.
         return NEWER_VERSION if len(UnknownFieldSet(event)) else "has no content"
 
     try:
@@ -62,10 +62,10 @@ def find_event_violation(event: events_pb.Event) -> str:
 
 
 def replay_error(market_id: str, event: events_pb.Event, error: BaseException) -> DamagedLog:
-    """Return the error for an event that cannot be applied.
+    """Build the error for an event that cannot be applied.
 
-    It names the class of ``error`` and the last line of this project's code in its traceback. The message of ``error``
-    is left out, because it may hold personal data.
+    The message includes the type of ``error`` and the innermost traceback frame in this project's code. It omits the
+    original error message, which may contain personal data.
     """
     root = Path(__file__).parents[2]
     where = type(error).__name__
@@ -82,11 +82,11 @@ def replay_error(market_id: str, event: events_pb.Event, error: BaseException) -
 
 
 class LogFileError(ValueError):
-    """A file is not a log, or is damaged. The message says where."""
+    """The file is not a log, or is damaged. The message says where the problem is."""
 
 
 def damaged_file_error(path: Path, after: int, damage: str) -> LogFileError:
-    """Return the error for a damaged file that should begin right after event ``after``."""
+    """Build the error for a damaged file that should start immediately after event ``after``."""
     message = f"{path}: {damage}. Replace this file with a good copy"
     if after > 1:
         message += f", or restore with --until {after}, which loses this file and all later ones"
@@ -94,15 +94,15 @@ def damaged_file_error(path: Path, after: int, damage: str) -> LogFileError:
 
 
 def open_log(path: Path, mode: str) -> BinaryIO:
-    """Open a log file, compressed or not. The time of writing is left out, so that equal logs give equal files."""
-    # A GzipFile has the methods of a BinaryIO, but its type does not say so.
+    """Open a log file, compressed or not. The gzip timestamp is omitted so that identical logs give identical files."""
+    # GzipFile implements the BinaryIO interface, but is not declared as one.
     return cast(BinaryIO, gzip.GzipFile(path, mode, mtime=0) if path.suffix == ".gz" else path.open(mode))
 
 
 def _read_bodies(file: BinaryIO) -> Iterator[bytes]:
-    """Yield the serialized events of an open file.
+    """Yield the serialised events in an open file.
 
-    Raises ValueError for an incomplete event, and for one so large that it could exhaust the memory.
+    Raise ValueError if an event is truncated or large enough to exhaust memory.
     """
     data = b""
     offset = 0
@@ -135,7 +135,7 @@ def write_event(file: BinaryIO, event: events_pb.Event) -> None:
 
 
 def write_log(path: Path, events: Iterable[events_pb.Event]) -> int:
-    """Write events to a file, and return their number."""
+    """Write events to a file and return how many were written."""
     count = 0
     with open_log(path, "wb") as file:
         for event in events:
@@ -145,7 +145,7 @@ def write_log(path: Path, events: Iterable[events_pb.Event]) -> int:
 
 
 def read_log(path: Path) -> Iterator[events_pb.Event]:
-    """Yield the events of a file. Raises LogFileError for an empty or damaged file."""
+    """Yield the events in a file. Raise LogFileError if it is empty or damaged."""
     events = read_log_part(path, 0)
     first = next(events, None)
     if first is None:
@@ -156,14 +156,14 @@ def read_log(path: Path) -> Iterator[events_pb.Event]:
 
 
 def read_log_part(path: Path, after: int) -> Iterator[events_pb.Event]:
-    """Yield the events of a file that begins right after event ``after``.
+    """Yield the events in a file that starts immediately after event ``after``.
 
-    Raises LogFileError if the file begins elsewhere, is damaged, or is from before version 0.3.0.
+    Raise LogFileError if the file starts at a different event, is damaged or predates version 0.3.0.
     """
     last = after
     with open_log(path, "rb") as file:
         if path.suffix == ".gz":
-            # The checksum is at the end. A caller that stops earlier must not get altered events.
+            # Verify the trailing checksum first, so that a caller that stops early never sees corrupt events.
             try:
                 file.seek(0, os.SEEK_END)
             except DAMAGE_ERRORS as error:
@@ -191,14 +191,14 @@ def read_log_part(path: Path, after: int) -> Iterator[events_pb.Event]:
                 raise LogFileError(f"{path}: event {last} {violation}: {describe_damage_remedy(last)}")
 
             kind = str(event.WhichOneof("body"))
-            getattr(event, kind).DiscardUnknownFields()  # no redaction would find personal data in them
+            getattr(event, kind).DiscardUnknownFields()  # redaction cannot find personal data in unknown fields
             if _is_too_old(event, kind, body):
                 raise LogFileError(f"{path}: {TOO_OLD}")
             yield event
 
 
 def _is_too_old(event: events_pb.Event, kind: str, serialized: bytes) -> bool:
-    """Return whether an event is from before version 0.3.0. Only ``serialized`` still has its unknown fields."""
+    """Return whether an event predates version 0.3.0. Its unknown fields survive only in ``serialized``."""
     had_unknown_fields = event.ByteSize() != len(serialized)
     if had_unknown_fields and _has_reserved_field(getattr(events_pb.Event.FromString(serialized), kind)):
         return True
@@ -214,7 +214,7 @@ def _is_too_old(event: events_pb.Event, kind: str, serialized: bytes) -> bool:
 
 
 def _has_reserved_field(record: Message) -> bool:
-    """Return whether a record has a field that was removed from the contract, at any depth."""
+    """Return whether a record, or any message nested in it, has a field that was removed from the protobuf schema."""
     declaration = DescriptorProto()
     get_descriptor(record).CopyToProto(declaration)
     for field in UnknownFieldSet(record):
@@ -225,9 +225,9 @@ def _has_reserved_field(record: Message) -> bool:
 
 
 def _read_varint(data: bytes, offset: int) -> tuple[int, int]:
-    """Return the number at a position, and the position after it. Raise IndexError if the data end within it."""
+    """Decode the varint at ``offset``, and return it with the next offset. Raise IndexError if it is truncated."""
     byte = data[offset]
-    if byte < 0x80:  # most numbers
+    if byte < 0x80:  # the common case
         return byte, offset + 1
 
     value = byte & 0x7F

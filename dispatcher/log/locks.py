@@ -17,12 +17,12 @@ import asyncpg
 from dispatcher.log.sql import DATABASE_ERRORS, query
 from dispatcher.log.store import LogStore
 
-# Longest time for a query. After that the connection counts as lost.
+# The query timeout, after which the connection is considered lost.
 QUERY_LIMIT_S = 5.0
 CHANNEL = "gig_writer"
-# PostgreSQL notices the loss of this machine 3 to 4 s after its last packet. It reads tcp_user_timeout in ms.
+# PostgreSQL detects the loss of this machine 3 to 4 s after its last packet. Note that tcp_user_timeout is in ms.
 LOST_AFTER_S = 3.0
-# The lease: after a successful query, this process certainly holds its locks for this many seconds.
+# The lease duration: after a successful query, this process is guaranteed to hold its locks for this long.
 LEASE_S = 2.5
 KEEPALIVE = {
     "tcp_keepalives_idle": "1",
@@ -32,7 +32,7 @@ KEEPALIVE = {
 }
 # PostgreSQL truncates longer application names.
 MAX_NAME_LENGTH = 63
-# What a query raises in a session that PostgreSQL has ended. It depends on how much of that the driver has read.
+# Errors raised by a query on a terminated session. Which one depends on how much of the shutdown the driver has seen.
 SESSION_ENDED = (
     asyncpg.AdminShutdownError,
     asyncpg.PostgresConnectionError,
@@ -42,9 +42,9 @@ SESSION_ENDED = (
 
 log = logging.getLogger(__name__)
 
-# Seconds between two attempts to lock the markets that other processes hold.
+# The retry interval for locking markets that other processes hold.
 TRY_EVERY_S = 0.05
-# Seconds between two checks of the epochs. A notification usually reports a new owner earlier.
+# The interval between epoch checks. A notification usually reports a new owner sooner.
 CHECK_EVERY_S = 1.0
 
 
@@ -52,12 +52,12 @@ CHECK_EVERY_S = 1.0
 
 
 class LockSession:
-    """Runs one query at a time, and connects again after a failure.
+    """The database session that owns the locks. It runs one query at a time and reconnects after a failure.
 
     Args:
-        pool: Provides the connection.
-        on_notice: Called with the id of each market that a process has acquired.
-        on_end: Called when the session ends by itself.
+        pool: The pool that provides the connection.
+        on_notice: Called with the market ID whenever a process acquires a market.
+        on_end: Called when the session ends unexpectedly.
 
     Attributes:
         confirmed_s: When the last successful query was sent, in monotonic seconds.
@@ -80,20 +80,20 @@ class LockSession:
 
     @property
     def is_confirmed(self) -> bool:
-        """Return whether the session cannot have ended, because PostgreSQL responded a moment ago."""
+        """Return whether the session is open and its lease has not expired."""
         return self.is_open and monotonic() < self.confirmed_s + LEASE_S
 
     async def fetch(self, name: str, *arguments: object) -> list[asyncpg.Record]:
-        """Return the rows of the query with this name. A failure ends the session."""
+        """Run a named query and return its rows, connecting first if necessary. A failure closes the session."""
         async with self._query_lock:
             if self._connection is not None:
-                # PostgreSQL may be ending the session at this moment. If so, retry the query in a new session.
+                # PostgreSQL may be terminating the session right now. If so, retry the query in a new session.
                 with suppress(*SESSION_ENDED):
                     return await self._fetch(self._connection, name, *arguments)
             return await self._fetch(await self._open(), name, *arguments)
 
     async def fetch_if_open(self, name: str, *arguments: object) -> list[asyncpg.Record]:
-        """Return the rows of the query with this name. Do not run it if the session has ended."""
+        """Run a named query and return its rows, or return an empty list if the session is closed."""
         async with self._query_lock:
             if self._connection is None:
                 return []
@@ -116,28 +116,28 @@ class LockSession:
         return list(rows)
 
     async def confirm(self) -> None:
-        """Send a query if PostgreSQL's last response is too old. Calls that arrive meanwhile share the query."""
+        """Renew the lease with a query if it has expired. Concurrent callers share a single query."""
         async with self._confirming:
-            # An ended session has no locks to confirm, and each waiting call would try to connect in turn.
+            # Skip a closed session: it has no locks to confirm, and every waiting caller would try to reconnect.
             if self.is_open and not self.is_confirmed:
                 await self.fetch_if_open("epochs", [])
 
     async def rename(self, name: str) -> None:
-        """Describe this process to others, which see the name of the session's connection."""
+        """Set the session's ``application_name``, which other processes use to identify this one."""
         if name != self._name or not self.is_open:
             self._name = name
             await self.fetch("set_session", ["application_name"], [name[:MAX_NAME_LENGTH]])
 
     async def close(self, still_unused: Callable[[], bool]) -> None:
-        """End the session and release its locks, if it is still unused once its last query has ended."""
+        """Wait for any running query, then close the session and release its locks if it is still unused."""
         async with self._query_lock:
             connection = self._connection
             if connection is None or not still_unused():
                 return
 
             self._connection = None
-            # Do not reuse a session that held a lock. Its end also removes its listener, and returns it to the pool.
-            with suppress(asyncpg.InterfaceError):  # it has ended by itself
+            # Never reuse a session that held a lock. Terminating it also removes its listener and frees its pool slot.
+            with suppress(asyncpg.InterfaceError):  # already closed
                 connection.terminate()
 
     async def _open(self) -> asyncpg.pool.PoolConnectionProxy:
@@ -148,7 +148,7 @@ class LockSession:
             self._backend = await connection.fetchrow(query("identify_backend"))
             await connection.add_listener(CHANNEL, self._handle_notice)
             connection.add_termination_listener(lambda _connection: self._handle_end(connection))
-        except BaseException:  # also if the caller is cancelled
+        except BaseException:  # including cancellation
             await self._pool.release(connection)
             raise
 
@@ -156,7 +156,7 @@ class LockSession:
         return connection
 
     async def _end_previous_backend(self, connection: asyncpg.pool.PoolConnectionProxy) -> None:
-        """End this process's previous session and wait for it, or its locks would appear to be another process's."""
+        """Terminate our previous backend and wait for it to exit, so its locks aren't mistaken for another owner's."""
         deadline_s = monotonic() + QUERY_LIMIT_S
         while self._backend is not None and await connection.fetch(query("end_backend"), *self._backend):
             if monotonic() >= deadline_s:
@@ -164,8 +164,8 @@ class LockSession:
             await asyncio.sleep(TRY_EVERY_S)
 
     def _give_up(self, connection: asyncpg.pool.PoolConnectionProxy) -> None:
-        """End a connection that failed, and count its locks as lost at once: the driver reports its end later."""
-        with suppress(asyncpg.InterfaceError):  # it has ended by itself, and the pool already has it back
+        """Terminate a failed connection and treat its locks as lost now, without waiting for the driver's callback."""
+        with suppress(asyncpg.InterfaceError):  # already closed and returned to the pool
             connection.terminate()
         self._handle_end(connection)
 
@@ -173,7 +173,7 @@ class LockSession:
         self._on_notice(str(market_id))
 
     def _handle_end(self, connection: asyncpg.pool.PoolConnectionProxy) -> None:
-        """Note the end of a connection, which the pool has already taken back."""
+        """Handle the loss of a connection, which the pool has already reclaimed."""
         if connection is self._connection:
             self._connection = None
             self._on_end()
@@ -184,15 +184,15 @@ class LockSession:
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class Claim:
-    """A market that this process wants to lock, or has locked.
+    """A pending or granted request to lock a market.
 
     Attributes:
-        purpose: What the process does with the market.
+        purpose: What the process is using the market for.
         changed: Called when the lock is lost, or another process may have acquired the market.
-        granted: Resolves to whether the market was locked, or fails with a database error.
-        wait_s: How long to wait for another holder, from the first time that PostgreSQL reports one.
-        deadline_s: When that wait ends, in monotonic seconds.
-        confirmed: Whether the log's epoch was seen to match that of ``store`` after the lock was granted.
+        granted: Resolves to whether the lock was acquired, or fails with a database error.
+        wait_s: How long to wait for the lock, measured from when PostgreSQL first reports that it is taken.
+        deadline_s: When that wait times out, in monotonic seconds.
+        confirmed: Whether the log's epoch has been verified against ``store`` since the lock was granted.
     """
 
     store: LogStore
@@ -212,7 +212,7 @@ class Claim:
 class Leases:
     """Locks markets, and checks in a single query that no other process has acquired any of them.
 
-    It uses one connection of the pool while it holds or wants a lock.
+    It occupies one pool connection for as long as it holds or is waiting for any lock.
     """
 
     def __init__(self, pool: asyncpg.Pool) -> None:
@@ -225,7 +225,7 @@ class Leases:
         self._task: asyncio.Task[None] | None = None
 
     async def lock(self, claim: Claim) -> bool:
-        """Lock a market, or return False if it has another holder. An unresponsive database raises an error instead."""
+        """Lock a market, or return False if it is still taken after ``claim.wait_s``. Database errors propagate."""
         self._pending.append(claim)
         self._wake.set()
         if self._task is None or self._task.done():
@@ -233,7 +233,7 @@ class Leases:
 
         try:
             is_granted = await claim.granted
-        except BaseException:  # also if the caller is cancelled
+        except BaseException:  # including cancellation
             await self.unlock(claim)
             raise
 
@@ -242,7 +242,7 @@ class Leases:
         return is_granted
 
     async def unlock(self, claim: Claim) -> None:
-        """Release a market, or give up waiting for it."""
+        """Release a market's lock, or stop waiting for it."""
         was_held = claim.held
         claim.held = False
         if claim in self._pending:
@@ -253,7 +253,7 @@ class Leases:
         if self._is_unused():
             await self.session.close(self._is_unused)
         elif was_held:
-            with suppress(*DATABASE_ERRORS):  # the session has then ended, and its locks with it
+            with suppress(*DATABASE_ERRORS):  # a failure closes the session, which releases its locks
                 await self.session.fetch("unlock", claim.market_id)
         self._wake.set()
 
@@ -261,7 +261,7 @@ class Leases:
         return not self._held and not self._pending
 
     async def _run(self) -> None:
-        """Lock wanted markets as they become free, and check the held ones, until no claims remain."""
+        """Acquire pending locks as they become free and monitor held ones, until no claims remain."""
         while not self._is_unused():
             self._wake.clear()
             try:
@@ -270,7 +270,7 @@ class Leases:
                     await self._try_locks()
                 if self._held and monotonic() >= self._next_check_s:
                     await self._check_epochs()
-            except Exception as error:  # the calls that wait for a lock raise it
+            except Exception as error:  # re-raised in the callers that are waiting for a lock
                 if not isinstance(error, DATABASE_ERRORS):
                     log.exception("an unexpected error interrupts the locks of this process")
                 self._fail(error)
@@ -280,7 +280,7 @@ class Leases:
                     await self._wake.wait()
 
     def _describe_process(self) -> str:
-        """Describe what this process does, for the processes that cannot lock its markets."""
+        """Describe this process and its markets, for other processes to report when they cannot get a lock."""
         purposes = {claim.market_id: claim.purpose for claim in (*self._held.values(), *self._pending)}
         markets = min(purposes) if len(purposes) == 1 else f"{len(purposes)} markets"
         activity = f"{next(iter(purposes.values()), '')} {markets}"
@@ -290,7 +290,7 @@ class Leases:
         tried = list(self._pending)
         sent_s = monotonic()
 
-        # A session can lock a market twice, so leave out those that this process holds.
+        # Advisory locks are re-entrant within a session, so skip markets that this process already holds.
         claims = {claim.market_id: claim for claim in reversed(tried) if claim.market_id not in self._held}
         for row in await self.session.fetch("try_locks", list(claims)):
             if not row["locked"]:
@@ -302,7 +302,7 @@ class Leases:
                 self._held[claim.market_id] = claim
                 claim.held = True
                 claim.granted.set_result(True)
-            else:  # its caller no longer waits
+            else:  # the caller has stopped waiting
                 await self.session.fetch_if_open("unlock", claim.market_id)
 
         for claim in tried:
@@ -311,7 +311,7 @@ class Leases:
                 claim.granted.set_result(False)
 
     async def _check_epochs(self) -> None:
-        """Report markets that another process has acquired, although no notification has arrived."""
+        """Detect markets that another process has acquired, in case the notification was missed."""
         self._next_check_s = monotonic() + CHECK_EVERY_S
         claims = [(claim, claim.store.epoch) for claim in self._held.values() if not claim.store.acquiring]
         rows = await self.session.fetch("epochs", [claim.market_id for claim, _ in claims])
@@ -334,7 +334,7 @@ class Leases:
             self._held[market_id].changed()
 
     def _handle_end(self) -> None:
-        """Note that PostgreSQL has released all locks, because the connection has ended."""
+        """Mark all locks as lost, since PostgreSQL releases them when the connection closes."""
         lost = self._held
         self._held = {}
         if lost:

@@ -19,12 +19,12 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.oversight_service_pb2 import PolicyPublication
 from gig.v1.webhook_service_pb2 import Webhook
 
-# --- Records of people
+# --- Per-person records
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PayLine:
-    """A line of a worker's statement. ``why``: its serialized Reason. If that is empty, ``rule`` has a text."""
+    """A line on a worker's statement. ``why`` is a serialised Reason; if it is empty, ``rule`` has the reason text."""
 
     sequence: int
     time: datetime
@@ -40,7 +40,7 @@ class PayLine:
 
 @dataclass(frozen=True, slots=True)
 class Opinion:
-    """An opinion of a reviewer. ``spent``: time between claim and decision."""
+    """A reviewer's opinion. ``spent`` is the time from claiming the review to giving the opinion."""
 
     review_id: str
     time: datetime
@@ -50,20 +50,20 @@ class Opinion:
 
 @dataclass(frozen=True, slots=True)
 class DecisionCursor:
-    """A position in a list of decisions, which is ordered by sequence, kind and id."""
+    """A pagination cursor for decisions, which are ordered by sequence number, kind and ID."""
 
     sequence: int
     kind: int
     decision_id: str
 
 
-# The beginning of a list: the newest decision comes first.
+# The cursor for the first page, which starts with the newest decision.
 NEWEST = DecisionCursor(FROM_THE_END, 0, "")
 
 
 @dataclass(frozen=True, slots=True)
 class FoundDecision:
-    """A decision about a person, and the event that holds it."""
+    """A decision about a person, and the event that records it."""
 
     decision_id: str
     person_id: str
@@ -72,18 +72,18 @@ class FoundDecision:
 
     @property
     def cursor(self) -> DecisionCursor:
-        """Return the position of this decision in a list."""
+        """Return the pagination cursor for this decision."""
         return DecisionCursor(self.event.sequence, self.kind, self.decision_id)
 
 
 async def get_job(pool: asyncpg.Pool, market_id: str, job_id: str) -> job_pb.Job | None:
-    """Return a job, or None."""
+    """Return a job, or None if it does not exist."""
     body = await pool.fetchval(query("get_job"), market_id, job_id)
     return None if body is None else job_pb.Job.FromString(body)
 
 
 async def fetch_job_numbers(pool: asyncpg.Pool, market_id: str, job_ids: Collection[str]) -> dict[str, int]:
-    """Return the numbers of jobs by id. A quote has none."""
+    """Return job numbers keyed by job ID. Quotes do not have a number."""
     return {row["job_id"]: row["number"] for row in await pool.fetch(query("job_numbers"), market_id, list(job_ids))}
 
 
@@ -97,9 +97,9 @@ async def list_jobs(
     *,
     of_vendor: bool = False,
 ) -> list[tuple[int, job_pb.Job]]:
-    """Return the jobs of a client or vendor, newest first, each with the sequence of its first event.
+    """Return a client's or vendor's jobs, newest first, each with the sequence number of its first event.
 
-    ``before``: only jobs whose first event is before this sequence.
+    Only jobs whose first event precedes the sequence number ``before`` are included.
     """
     name = "list_jobs_of_vendor" if of_vendor else "list_jobs"
     rows = await pool.fetch(query(name), market_id, person_id, before, list(states), limit)
@@ -107,7 +107,7 @@ async def list_jobs(
 
 
 async def list_newest_jobs(pool: asyncpg.Pool, market_id: str, client_id: str, limit: int) -> list[job_pb.Job]:
-    """Return the jobs that a client has placed, newest first. Quotes do not count."""
+    """Return the jobs that a client has placed, newest first, excluding quotes."""
     rows = await pool.fetch(query("newest_jobs"), market_id, client_id, limit)
     return [job_pb.Job.FromString(row["body"]) for row in rows]
 
@@ -118,12 +118,12 @@ async def fetch_statement(
     """Return a person's pay lines and transfers.
 
     Args:
-        pool: The database.
-        market_id: The market.
-        worker_id: The person.
-        start_us: The start of the period; None for no limit.
-        end_us: Its end, which is excluded; None for no limit.
-        job_id: Return only the lines of this job; empty for all jobs.
+        pool: The connection pool.
+        market_id: The market ID.
+        worker_id: The person's ID.
+        start_us: The start of the period (inclusive), or None for no lower bound.
+        end_us: The end of the period (exclusive), or None for no upper bound.
+        job_id: The job to filter by, or empty for all jobs.
     """
     bounds = [None if time_us is None else to_sql_time(time_us) for time_us in (start_us, end_us)]
     rows = await pool.fetch(query("statement"), market_id, worker_id, *bounds, job_id)
@@ -137,7 +137,7 @@ async def fetch_statement(
 async def list_courier_jobs(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int, job_ids: Sequence[str]
 ) -> list[job_pb.Job]:
-    """Return the jobs that a courier held between two times, and the courier's jobs among ``job_ids``, oldest first."""
+    """Return the courier's jobs that were active during a period or are listed in ``job_ids``, oldest first."""
     bounds = await _fetch_period_bounds(pool, market_id, courier_id, start_us, end_us)
     rows = await pool.fetch(query("tasks"), market_id, courier_id, list(job_ids), *bounds)
     return [job_pb.Job.FromString(row["body"]) for row in rows]
@@ -146,7 +146,7 @@ async def list_courier_jobs(
 async def list_handovers(
     pool: asyncpg.Pool, market_id: str, courier_id: str, job_ids: Sequence[str]
 ) -> list[events_pb.Event]:
-    """Return the events by which a courier handed over any of these jobs, oldest first."""
+    """Return the events in which a courier handed over any of the given jobs, oldest first."""
     rows = await pool.fetch(query("handovers"), market_id, courier_id, list(job_ids))
     return [events_pb.Event.FromString(row["body"]) for row in rows]
 
@@ -154,16 +154,16 @@ async def list_handovers(
 async def fetch_time_by_phase(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> dict[int, timedelta]:
-    """Return a courier's time by phase; see dispatcher.market.state.couriers."""
+    """Return the time that a courier spent in each phase during a period (see dispatcher.market.state.couriers)."""
     bounds = await _fetch_period_bounds(pool, market_id, courier_id, start_us, end_us)
     rows = await pool.fetch(query("phases"), market_id, courier_id, *bounds)
-    return {row["phase"] - 1: row["spent"] for row in rows}  # 0 in the table: offline
+    return {row["phase"] - 1: row["spent"] for row in rows}  # the table reserves phase 0 for offline
 
 
 async def fetch_engaged_metres(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> int | None:
-    """Return how far a courier drove for jobs between two times, or None if the log records no leg."""
+    """Return the metres that a courier travelled on jobs during a period, or None if no legs were recorded."""
     bounds = await _fetch_period_bounds(pool, market_id, courier_id, start_us, end_us)
     metres: int | None = await pool.fetchval(query("engaged_metres"), market_id, courier_id, *bounds)
     return metres
@@ -172,7 +172,7 @@ async def fetch_engaged_metres(
 async def _fetch_period_bounds(
     pool: asyncpg.Pool, market_id: str, courier_id: str, start_us: int, end_us: int
 ) -> tuple[datetime, datetime, int]:
-    """Return a period's times for a query, and an event before it, so that the query skips the courier's past."""
+    """Return a period's SQL bounds and an earlier sequence number that lets queries skip the courier's older rows."""
     start = to_sql_time(start_us)
     sequence = await pool.fetchval(query("last_phase_before"), market_id, courier_id, start)
     return start, to_sql_time(end_us), sequence or 0
@@ -181,13 +181,13 @@ async def _fetch_period_bounds(
 async def list_opinions(
     pool: asyncpg.Pool, market_id: str, reviewer_id: str, start_us: int, end_us: int
 ) -> list[Opinion]:
-    """Return a reviewer's opinions between two times."""
+    """Return the opinions that a reviewer gave during a period."""
     rows = await pool.fetch(query("opinions"), market_id, reviewer_id, to_sql_time(start_us), to_sql_time(end_us))
     return [Opinion(*row) for row in rows]
 
 
 async def fetch_job_ratings(pool: asyncpg.Pool, market_id: str, job_id: str) -> dict[int, rating_pb.Rating]:
-    """Return the ratings of a job by the side that gave them."""
+    """Return a job's ratings, keyed by the rater's side (client or courier)."""
     rows = await pool.fetch(query("ratings_of_job"), market_id, job_id)
     return {row["rater"]: rating_pb.Rating.FromString(row["body"]) for row in rows}
 
@@ -195,7 +195,7 @@ async def fetch_job_ratings(pool: asyncpg.Pool, market_id: str, job_id: str) -> 
 async def list_received_ratings(
     pool: asyncpg.Pool, market_id: str, person_id: str, before: int, limit: int
 ) -> list[tuple[int, rating_pb.Rating]]:
-    """Return the ratings that a person received before a sequence, newest first, each with its sequence."""
+    """Return a person's received ratings that precede event ``before``, newest first, with their sequence numbers."""
     rows = await pool.fetch(query("ratings_received"), market_id, person_id, before, limit)
     return [(row["sequence"], rating_pb.Rating.FromString(row["body"])) for row in rows]
 
@@ -203,7 +203,7 @@ async def list_received_ratings(
 async def list_decisions(
     pool: asyncpg.Pool, market_id: str, person_id: str, before: DecisionCursor, limit: int
 ) -> list[FoundDecision]:
-    """Return the decisions about a person from a position on, newest first."""
+    """Return a page of decisions about a person, newest first, starting after the cursor ``before``."""
     cursor = before.sequence, before.kind, before.decision_id
     rows = await pool.fetch(query("decisions"), market_id, person_id, *cursor, limit)
     return [
@@ -215,7 +215,7 @@ async def list_decisions(
 async def get_decision(
     pool: asyncpg.Pool, market_id: str, decision_id: str, person_id: str = ""
 ) -> FoundDecision | None:
-    """Return a decision by its id, or None. ``person_id``: the person whom it concerns; empty for anyone."""
+    """Return a decision by ID, or None if not found. If ``person_id`` is set, it must be about that person."""
     row = await pool.fetchrow(query("decision"), market_id, decision_id, person_id)
     if row is None:
         return None
@@ -223,7 +223,7 @@ async def get_decision(
 
 
 async def get_review(pool: asyncpg.Pool, market_id: str, review_id: str) -> transparency_pb.Review | None:
-    """Return a review, open or decided, or None."""
+    """Return an open or decided review, or None if it does not exist."""
     body = await pool.fetchval(query("get_review"), market_id, review_id)
     return None if body is None else transparency_pb.Review.FromString(body)
 
@@ -237,10 +237,10 @@ async def list_decision_reviews(pool: asyncpg.Pool, market_id: str, decision_id:
 async def find_reviews_with_conflict(
     pool: asyncpg.Pool, market_id: str, person_id: str, reviews: Sequence[transparency_pb.Review]
 ) -> frozenset[str]:
-    """Return the ids of the reviews with which a person has a conflict of interest.
+    """Return the IDs of the reviews in which a person has a conflict of interest.
 
-    This is the case if the person placed, held or was offered the job, if the decision names them, or if they have ever
-    shared a job or a rating with the subject of the review.
+    A conflict exists if the person placed, was assigned or was offered the job, is involved in the decision, or has
+    ever shared a job or a rating with the review's subject.
     """
     rows = await pool.fetch(
         query("reviews_with_conflict"),
@@ -250,7 +250,7 @@ async def find_reviews_with_conflict(
         [review.job_id for review in reviews],
         [review.decision_id for review in reviews],
         [review.subject_id for review in reviews],
-        # Prices are decisions about the client of a job and all couriers who were offered it.
+        # A price decision is recorded for the job's client and for every courier who was offered the job.
         transparency_pb.DECISION_KIND_PRICE,
     )
     return frozenset(row["review_id"] for row in rows)
@@ -259,27 +259,27 @@ async def find_reviews_with_conflict(
 async def list_reviews(
     pool: asyncpg.Pool, market_id: str, before: int, limit: int
 ) -> list[tuple[int, transparency_pb.Review]]:
-    """Return open and decided reviews, newest first, each with the sequence of its opening."""
+    """Return open and decided reviews, newest first, each with the sequence number of the event that opened it."""
     rows = await pool.fetch(query("reviews"), market_id, before, limit)
     return [(row["opened"], transparency_pb.Review.FromString(row["body"])) for row in rows]
 
 
 # --- Searches and histories, for operators
 
-# A search returns at most this many matching texts, and this many jobs of a person, newest first.
+# The maximum number of text matches, and of jobs per person, that a search returns. The newest are kept.
 MAX_SEARCH_RESULTS = 1_000
-# Limits for a search by part of a client's id: the number of clients, and the number of newest jobs of each.
+# Limits for substring searches on client IDs: the number of clients, and the number of recent jobs per client.
 MAX_CLIENTS = 50
 MAX_JOBS_OF_CLIENT = 20
 
 
 @dataclass(frozen=True, slots=True)
 class EndedJobs:
-    """Selects jobs that have ended. Empty ids select all jobs.
+    """A filter for ended jobs. An empty ``client_id`` or ``courier_id`` matches any job.
 
     Attributes:
-        states: Their final states.
-        job_ids: Only these jobs; None for all.
+        states: The final states to include.
+        job_ids: The jobs to include, or None for all.
     """
 
     states: Sequence[int]
@@ -291,9 +291,9 @@ class EndedJobs:
 async def list_ended_jobs(
     pool: asyncpg.Pool, market_id: str, job_filter: EndedJobs, before: int, limit: int
 ) -> list[tuple[int, bytes]]:
-    """Return serialized jobs, the newest first, each with the sequence of its first event.
+    """Return serialised ended jobs, newest first, each with the sequence number of its first event.
 
-    ``before``: only jobs whose first event is before this sequence.
+    Only jobs whose first event precedes the sequence number ``before`` are included.
     """
     selection = market_id, before, list(job_filter.states), job_filter.client_id, job_filter.courier_id, limit
     if job_filter.job_ids is None:
@@ -304,13 +304,13 @@ async def list_ended_jobs(
 
 
 async def find_jobs_by_text(pool: asyncpg.Pool, market_id: str, condition: str, name: str) -> set[str]:
-    """Return the ids of the jobs whose texts match ``condition``, or whose ids match ``name``.
+    """Return the IDs of the jobs that match either the full-text ``condition`` or the ID ``name``.
 
     Args:
-        pool: The database.
-        market_id: The market.
-        condition: A tsquery, as ``timeline.subjects`` builds it.
-        name: The id of a job or of one of its people, or a part of the id of its client.
+        pool: The connection pool.
+        market_id: The market ID.
+        condition: A tsquery built by ``timeline.subjects.build_search_condition``.
+        name: A job, client, courier or vendor ID, or a substring of a client ID.
     """
     limits = MAX_SEARCH_RESULTS, MAX_CLIENTS, MAX_JOBS_OF_CLIENT
     rows = await pool.fetch(query("jobs_with_text"), market_id, condition, name, *limits)
@@ -318,12 +318,12 @@ async def find_jobs_by_text(pool: asyncpg.Pool, market_id: str, condition: str, 
 
 
 async def find_jobs_by_number(pool: asyncpg.Pool, market_id: str, number: int) -> set[str]:
-    """Return the id of the job with this number, if there is one."""
+    """Return a set containing the ID of the job with this number, or an empty set if there is none."""
     return {row["job_id"] for row in await pool.fetch(query("job_with_number"), market_id, number)}
 
 
 async def find_people_by_text(pool: asyncpg.Pool, market_id: str, condition: str) -> set[str]:
-    """Return the ids of the couriers whose texts match the tsquery ``condition``."""
+    """Return the IDs of the people whose history contains text that matches the tsquery ``condition``."""
     rows = await pool.fetch(query("people_with_text"), market_id, condition, MAX_SEARCH_RESULTS)
     return {row["person_id"] for row in rows}
 
@@ -331,16 +331,16 @@ async def find_people_by_text(pool: asyncpg.Pool, market_id: str, condition: str
 async def fetch_history(
     pool: asyncpg.Pool, market_id: str, job_or_person_id: str, before: int, limit: int | None, *, of_job: bool
 ) -> list[events_pb.Event]:
-    """Return the events of a job or of a person below a sequence, the newest first."""
+    """Return a job's or person's events that precede the sequence number ``before``, newest first."""
     name = "history_of_job" if of_job else "history_of_person"
     rows = await pool.fetch(query(name), market_id, job_or_person_id, before, limit)
     return [events_pb.Event.FromString(row["body"]) for row in rows]
 
 
 async def fetch_policy_history(pool: asyncpg.Pool, market_id: str, file_id: str) -> list[PolicyPublication]:
-    """Return the market's first policy and the indexed publications, oldest first.
+    """Return the market's initial policy and all indexed policy publications, oldest first.
 
-    Version 0.3.0 indexed none. Version 0.4.0 indexed those from a file, of which this returns those of ``file_id``.
+    Version 0.3.0 did not index publications. Version 0.4.0 indexed them by file, so those for ``file_id`` are included.
     """
     history = []
     for row in await pool.fetch(query("policy_history"), market_id, [POLICY_HISTORY_ID, file_id]):
@@ -353,6 +353,6 @@ async def fetch_policy_history(pool: asyncpg.Pool, market_id: str, file_id: str)
 
 
 async def list_webhooks(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[Webhook]:
-    """Return a client's webhook, or all webhooks if ``client_id`` is empty. They have no secrets."""
+    """Return a client's webhook, or all webhooks if ``client_id`` is empty. Secrets are omitted."""
     rows = await pool.fetch(query("webhooks"), market_id, client_id)
     return [Webhook(**{name: row[name] for name in Webhook.DESCRIPTOR.fields_by_name}) for row in rows]

@@ -21,20 +21,20 @@ from dispatcher.log.store import APPLICATION, LogStore
 
 log = logging.getLogger(__name__)
 
-# Long enough for the lock of a process that was just killed to be released.
+# Long enough for PostgreSQL to release the lock of a process that was just killed.
 WAIT_S = 3.0
-# Seconds that a fenced process gets to release the lock, before its connection is terminated.
+# How long a fenced process has to release the lock before its connection is terminated.
 FENCED_WAIT_S = 0.5
 RETRY_S = 0.2
 
 
 class MarketLock:
-    """The lock of one market, and the epoch of its log.
+    """Manages one market's lock and log epoch.
 
     Args:
-        leases: The locks of this process.
-        store: The log.
-        purpose: What this process does with the market, for messages to other processes.
+        leases: This process's lock manager.
+        store: The market's event log.
+        purpose: What this process is using the market for. Other processes show it in their error messages.
     """
 
     def __init__(self, leases: Leases, store: LogStore, purpose: str = "serve") -> None:
@@ -48,25 +48,25 @@ class MarketLock:
 
     @property
     def held(self) -> bool:
-        """Return whether this process has the lock, as far as it knows without a query."""
+        """Return whether this process believes that it holds the lock, without querying the database."""
         return self._claim is not None and self._claim.held
 
     @property
     def owned(self) -> bool:
-        """Return whether this process has the lock, and no other has acquired the market in between."""
+        """Return whether this process holds the lock and has confirmed that its epoch is still current."""
         return self._claim is not None and self._claim.held and self._claim.confirmed
 
     async def acquire(self, *, take_over: bool = False, only_epoch: int | None = None, wait_s: float = WAIT_S) -> None:
         """Acquire the lock.
 
         Args:
-            take_over: Fence the holder by a new epoch, and end its connection if it does not release the lock.
-            only_epoch: Take over only from the holder with this epoch. That also waits until the database can be
-                reached, so that a standby keeps its copy of the market through a failover.
-            wait_s: How long to wait for another holder. If it is infinite, also wait for an unreachable database.
+            take_over: Fence the holder with a new epoch, and terminate its connection if it does not release the lock.
+            only_epoch: Take over only from the holder with this epoch. This also waits for an unreachable database,
+                so that a standby keeps its copy of the market through a failover.
+            wait_s: How long to wait for the lock. If infinite, also wait for an unreachable database.
 
         Raises:
-            MarketHeld: The lock is not free in time, or the epoch is not ``only_epoch``. It describes the holder.
+            MarketHeld: The wait timed out, or the epoch is not ``only_epoch``. The error identifies the holder.
         """
         async with self._mutex:
             if self.held:
@@ -82,11 +82,11 @@ class MarketLock:
                 raise MarketHeld(self._store.market_id, await self._describe_holder())
 
     async def wait_for_writers(self) -> None:
-        """Wait for the open transactions of earlier writers, and end those that hang. Call it with the lock held."""
+        """Wait for earlier writers' open transactions, terminating any that hang. The lock must be held."""
         await self._fetch_ending_blockers("wait_for_writers", self._store.market_id)
 
     async def begin_epoch(self) -> None:
-        """Become the only writer of the log."""
+        """Start a new epoch, making this process the log's only writer."""
         claim = self._claim
         await self._store.acquire()
         self._confirm(claim)
@@ -100,7 +100,7 @@ class MarketLock:
                 await self._leases.unlock(claim)
 
     def abandon(self) -> None:
-        """Consider the lock lost from now on, and release it in the background."""
+        """Treat the lock as lost immediately, and release it in the background."""
         claim = self._claim
         self._claim = None
         if claim is not None:
@@ -109,7 +109,7 @@ class MarketLock:
             task.add_done_callback(self._releasing.discard)
 
     async def _unlock(self, claim: Claim) -> None:
-        with suppress(*DATABASE_ERRORS):  # the session then ends, and releases the lock
+        with suppress(*DATABASE_ERRORS):  # a failure closes the session, which releases the lock
             await self._leases.unlock(claim)
 
     async def wait_for_change(self) -> None:
@@ -118,15 +118,15 @@ class MarketLock:
         self._signalled.clear()
 
     async def check(self, projected_sequence: int = 0) -> None:
-        """Check that this process is still the writer of the log.
+        """Check that this process is still the log's writer.
 
         Args:
-            projected_sequence: The last event that the SQL projections must include.
+            projected_sequence: The sequence number that the SQL projections must have reached.
 
         Raises:
             StaleWriter: Another process has acquired the market.
             LogRewound: The database has lost this writer's epoch or events.
-            TablesBehind: The database has lost rows of the projections.
+            TablesBehind: The database has lost projection rows.
         """
         store = self._store
         while not store.acquiring:
@@ -143,9 +143,9 @@ class MarketLock:
                 return
 
     async def confirm(self) -> None:
-        """Raise MarketUnavailable unless this process certainly still holds the lock.
+        """Raise MarketUnavailable unless this process is certain that it still holds the lock.
 
-        Send a query only if the lease has run out, because PostgreSQL may then have ended the session.
+        Query the database only if the lease has expired, since PostgreSQL may have terminated the session by then.
         """
         if self.owned and not self._leases.session.is_confirmed:
             with suppress(*DATABASE_ERRORS):
@@ -160,16 +160,16 @@ class MarketLock:
             claim.confirmed = True
 
     async def _fetch(self, name: str, *arguments: object) -> list[asyncpg.Record]:
-        """Run a query. With the lock held, it runs in the lock's session, so that it does not wait for the pool."""
+        """Run a query, using the lock's session if the lock is held to avoid waiting for a pool connection."""
         if self.held:
             return await self._leases.session.fetch(name, *arguments)
         return list(await self._leases.pool.fetch(query(name), *arguments))
 
     async def _fetch_ending_blockers(self, name: str, *arguments: object) -> list[asyncpg.Record]:
-        """Run a query that locks records of the market, and end the sessions of silent writers that block it.
+        """Run a query that locks the market's rows, terminating the sessions of unresponsive writers that block it.
 
-        PostgreSQL does not end a session whose process hangs in the middle of a statement or of an erasure. Raise
-        StaleWriter if this process loses the lock meanwhile: the sessions may then be those of the new owner.
+        PostgreSQL does not time out a session whose process hangs in the middle of a statement or an erasure. Raise
+        StaleWriter if the lock is lost while waiting, as the blocking sessions may then belong to the new owner.
         """
         was_held = self.held
         fetch = self._leases.session.fetch_if_open if was_held else self._fetch
@@ -192,7 +192,7 @@ class MarketLock:
                 await asyncio.gather(fetching, return_exceptions=True)
 
     async def _lock(self, wait_s: float) -> bool:
-        """Return whether the lock was free within ``wait_s`` seconds."""
+        """Try to acquire the lock for up to ``wait_s`` seconds, and return whether it was acquired."""
         while True:
             granted = asyncio.get_running_loop().create_future()
             claim = Claim(
@@ -210,7 +210,7 @@ class MarketLock:
                 return True
 
     async def _fence(self, only_epoch: int | None) -> None:
-        """Begin an epoch, so that the holder cannot write."""
+        """Start a new epoch so that the current holder can no longer write."""
         if only_epoch is None:
             (row,) = await self._fetch_ending_blockers("acquire", self._store.market_id, self._store.known.epoch)
             if row["epoch"] <= 0:  # see RESTORING in dispatcher.log.store
@@ -225,7 +225,7 @@ class MarketLock:
             await asyncio.sleep(RETRY_S)
 
     async def _end_holder(self) -> None:
-        """End the holder's connection if PostgreSQL allows it. Otherwise the new epoch stops the holder."""
+        """Terminate the holder's connection if permitted. Otherwise, the new epoch will stop the holder."""
         for row in await self._leases.pool.fetch(query("lock_holder"), self._store.market_id):
             try:
                 await self._leases.pool.execute("SELECT pg_terminate_backend($1)", row["pid"])
@@ -247,7 +247,7 @@ class MarketLock:
 
 @asynccontextmanager
 async def hold_market(pool: asyncpg.Pool, market_id: str, purpose: str) -> AsyncIterator[None]:
-    """Hold the lock of a market while a command writes its log. Raise MarketHeld."""
+    """Hold a market's lock while a CLI command writes to its log. Raise MarketHeld if another process has the lock."""
     lock = MarketLock(Leases(pool), LogStore(pool, market_id), purpose)
     await lock.acquire()
     try:

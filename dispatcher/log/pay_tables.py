@@ -16,19 +16,19 @@ from dispatcher.log.store import MIGRATION_LIMIT_S, READ_BATCH, LogReader, LogSt
 from dispatcher.log.verification import MAX_LISTED_VIOLATIONS
 from gig.v1 import events_pb2 as events_pb
 
-# The tables that ``write_pay`` writes, each with its column that names a person.
+# The tables written by ``write_pay``, mapped to their person ID column.
 TABLES = {"account_entry": "person_id", "pay_line": "worker_id", "shift": "courier_id", "review_opinion": "reviewer_id"}
 _KINDS = frozenset({*WITH_POSTINGS, "review_opinion_given"})
 
 
 class PayTableCheck:
-    """Checks the tables: call ``add`` for every event of ``log`` in order, then ``finish``.
+    """Compares the pay tables with the log. Call ``add`` for every event in ``log`` in order, then call ``finish``.
 
     Attributes:
-        log: The log, in the same snapshot of the database as the tables.
-        fault_count: The number of all faults.
-        first_faults: Sentences about the first ones of each table.
-        waiting_events: The number of events with pay after the end of the tables. A server writes their rows soon.
+        log: A log reader that sees the same database snapshot as the tables.
+        fault_count: The total number of discrepancies.
+        first_faults: Descriptions of the first few discrepancies in each table.
+        waiting_events: The number of pay events that the server has not projected yet.
     """
 
     def __init__(self, connection: Connection, market_id: str, last_sequence: int) -> None:
@@ -41,7 +41,7 @@ class PayTableCheck:
         self._events: list[events_pb.Event] = []
 
     async def add(self, event: events_pb.Event) -> None:
-        """Add the rows that the tables must have for an event."""
+        """Add the expected rows for an event."""
         if event.WhichOneof("body") not in _KINDS:
             return
         if event.sequence > self._last_sequence:
@@ -60,7 +60,7 @@ class PayTableCheck:
         self._events.clear()
 
     async def finish(self) -> None:
-        """Compare the rows."""
+        """Compare the expected rows with the stored ones, and record any discrepancies."""
         await self._write()
         if self._last_sequence > await self.log.length():
             self.fault_count += 1
@@ -79,15 +79,15 @@ class PayTableCheck:
 
 @asynccontextmanager
 async def check_pay_tables(store: LogStore) -> AsyncIterator[PayTableCheck]:
-    """Begin a check of the log and the tables as they are now. The server may go on."""
+    """Start a check against a snapshot of the log and the pay tables. The server can keep running."""
     async with store.pool.acquire() as connection:
         for table in TABLES:
             await connection.execute(query("hide_table").format(table=table))
-        # Statements that this connection has prepared before would still name the stored tables.
+        # Statements already prepared on this connection would still refer to the real tables.
         await connection.execute("DISCARD PLANS")
 
         try:
-            # A read-only transaction can write to temporary tables, and to no others.
+            # A read-only transaction can write only to temporary tables.
             async with transaction(connection, isolation="repeatable_read", readonly=True):
                 end = await fetch_only_row(connection, "end_of_pay_tables", store.market_id)
                 yield PayTableCheck(connection, store.market_id, end["sequence"])

@@ -14,7 +14,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
 UNITS = ("persons", "parcels", "grams", "wheelchairs")
-# Reservations may overlap by this many seconds, because small corrections of a reserved job make it a little longer.
+# Reservations may overlap by this many seconds, because minor corrections can make a reserved job slightly longer.
 OVERLAP_S = 120
 
 # One amount for each of UNITS.
@@ -27,10 +27,10 @@ class _Job:
     """A job that has not ended.
 
     Attributes:
-        ranks: The index of each stop in the route, by id.
-        exchanges: What each stop before the last one unloads and loads.
-        period_s: When it begins and ends if it is scheduled, in seconds since 1970.
-        done: How many of its stops have ended, from the pickup on.
+        ranks: Each stop's index in the route, by stop ID.
+        exchanges: The amounts unloaded and loaded at each stop except the last.
+        period_s: The start and end of a scheduled job, in seconds since the Unix epoch.
+        done: The number of finished stops, counting from the pickup.
     """
 
     ranks: dict[int, int]
@@ -58,13 +58,13 @@ class _Job:
         )
 
         for rank, stop in enumerate(route):
-            if stop.purpose == job_pb.STOP_PURPOSE_HANDOVER:  # the next courier's vehicle gets the load only here
+            if stop.purpose == job_pb.STOP_PURPOSE_HANDOVER:  # the next courier carries nothing until this stop
                 load = record.aboard(rank)
                 record.exchanges[: rank + 1] = [(EMPTY, EMPTY)] * rank + [(EMPTY, load)]
         return record
 
     def aboard(self, done: int) -> Amounts:
-        """Return the load of this job in the vehicle after a number of its stops."""
+        """Return this job's load on board after its first ``done`` stops."""
         if done > len(self.exchanges):
             return EMPTY
 
@@ -76,27 +76,27 @@ class _Job:
 
 @dataclass(slots=True, kw_only=True)
 class PlanChecker:
-    """Checks every event in order, with a sentence for each broken invariant.
+    """Checks events in order against these invariants, and reports each violation.
 
-    - An accepted plan fits into the vehicle at every stop, and no change makes a plan exceed the capacity more.
-    - No report of a courier loads more than the vehicle holds.
-    - The jobs that one courier has reserved do not overlap, unless an operator has pinned one of them.
+    - An accepted plan fits the vehicle at every stop, and no change creates or worsens an overload.
+    - A courier's progress report never takes the load above the vehicle's capacity.
+    - A courier's reserved jobs do not overlap, unless one of them is pinned.
     """
 
     jobs: dict[str, _Job] = field(default_factory=dict)
-    # courier id -> capacity of the vehicle
+    # courier ID -> vehicle capacity
     capacities: dict[str, Amounts] = field(default_factory=dict)
-    # courier id -> the stops of the open offer, and of the last plan; some may be done by now
+    # courier ID -> stops in the open offer and in the latest plan; some may already be finished
     offered: dict[str, list[job_pb.PlanStop]] = field(default_factory=dict)
     plans: dict[str, list[job_pb.PlanStop]] = field(default_factory=dict)
-    # job id -> courier who has accepted it, or reserved it
+    # job ID -> courier who accepted or reserved the job
     held_by: dict[str, str] = field(default_factory=dict)
     reserved_by: dict[str, str] = field(default_factory=dict)
-    # Jobs whose reservation may overlap others: an operator chose the courier, or it survives changes of the job
+    # Jobs whose reservation may overlap others, because an operator chose the courier or it survives job changes
     pinned: set[str] = field(default_factory=set)
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
-        """Yield a sentence for each invariant that the event breaks."""
+        """Yield an error message for each invariant that the event violates."""
         name = event.WhichOneof("body") or ""
         for violation in self._check(getattr(event, name)):
             yield f"event {event.sequence} ({name}): {violation}"
@@ -175,10 +175,10 @@ class PlanChecker:
                 body.courier_id, before, self._compute_load(self._count_ended_stops(body.courier_id))
             )
 
-    # --- loads
+    # --- Loads
 
     def _count_ended_stops(self, courier_id: str) -> dict[str, int]:
-        """Return how many stops of each of the courier's jobs have ended."""
+        """Return the number of finished stops for each of the courier's jobs."""
         job_ids = (stop.job_id for stop in self.plans.get(courier_id, ()))
         return {
             job_id: self.jobs[job_id].done
@@ -191,7 +191,7 @@ class PlanChecker:
         return tuple(map(sum, zip(EMPTY, *loads, strict=True)))
 
     def _compute_peak_load(self, courier_id: str) -> Amounts:
-        """Return the greatest load in the vehicle after any open stop of the courier's plan."""
+        """Return the vehicle's peak load over the remaining stops in the courier's plan."""
         done = self._count_ended_stops(courier_id)
         peak = EMPTY
         for stop in self.plans.get(courier_id, ()):
@@ -203,13 +203,13 @@ class PlanChecker:
         return peak
 
     def _check_capacity(self, courier_id: str, before: Amounts, after: Amounts) -> Iterator[str]:
-        """Yield a sentence for each kind of load that has grown beyond the capacity."""
+        """Yield an error message for each load dimension that has increased and now exceeds the capacity."""
         capacities = self.capacities.get(courier_id, after)
         for unit, capacity, earlier_load, load in zip(UNITS, capacities, before, after, strict=True):
             if load > max(capacity, earlier_load):
                 yield f"courier {courier_id} has {load} {unit} in a vehicle for {capacity}"
 
-    # --- reservations
+    # --- Reservations
 
     def _check_overlaps(self, job_id: str) -> Iterator[str]:
         courier_id = self.reserved_by.get(job_id)

@@ -37,34 +37,34 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 
 @dataclass(slots=True, kw_only=True)
 class Rows:
-    """Rows to write for the events up to ``sequence``.
+    """The projection rows for a batch of events, up to and including ``sequence``.
 
-    Times are microseconds since the Unix epoch. A step that was reported late has the time when it happened.
+    Times are microseconds since the Unix epoch. Steps that were reported late use the time when they happened.
     """
 
     sequence: int = 0
     jobs: dict[str, job_pb.Job] = field(default_factory=dict)
-    # Sequence of each job's first event in this batch. It matters only for new jobs.
+    # The sequence number of each job's first event in this batch. Used only for new jobs.
     entered: dict[str, int] = field(default_factory=dict)
     clients: set[str] = field(default_factory=set)
     # job_id, sequence, time, kind
     history: list[tuple[str, int, int, str]] = field(default_factory=list)
     # person_id, sequence
     people: list[tuple[str, int]] = field(default_factory=list)
-    # sequence, ids of jobs, person_id, words; ids and words separated by spaces
+    # sequence, space-separated job IDs, person_id, space-separated words
     texts: list[tuple[int, str, str, str]] = field(default_factory=list)
-    # sequence, leg, time, worker_id, job_id, review_id, kind of line, amount, currency, rule, reason, account
+    # sequence, leg, time, worker_id, job_id, review_id, line kind, amount, currency, rule, reason, account
     pay: list[tuple[int, int, int, str, str, str, int, int, str, str, bytes, int]] = field(default_factory=list)
     accounts: Entries = field(default_factory=Entries)
     # shift_id -> sequence, courier_id, start and end in Unix seconds
     shifts: dict[int, tuple[int, str, int, int]] = field(default_factory=dict)
-    # courier_id, sequence, time, metres of the leg that ends, phase
+    # courier_id, sequence, time, length of the finished leg in metres, phase
     phases: list[tuple[str, int, int, int | None, int]] = field(default_factory=list)
     # (job_id, rater) -> rater_id, rated_id, sequence, body
     ratings: dict[tuple[str, int], tuple[str, str, int, bytes]] = field(default_factory=dict)
     # sequence, person_id, decision_id, kind, job_id
     decisions: list[tuple[int, str, str, int, str]] = field(default_factory=list)
-    # review_id -> review, and the sequences of its first and last event in this batch
+    # review_id -> review, and the sequence numbers of its first and last events in this batch
     reviews: dict[str, tuple[transparency_pb.Review, int, int]] = field(default_factory=dict)
     # sequence, time, role, method, subject_id
     accesses: list[tuple[int, int, str, str, str]] = field(default_factory=list)
@@ -74,13 +74,13 @@ class Rows:
     def add(
         self, event: events_pb.Event, kind: str, jobs: Sequence[job_pb.Job], phases: Sequence[tuple[str, int]] = ()
     ) -> None:
-        """Add the rows of an event.
+        """Add the rows for an event.
 
         Args:
-            event: The event.
-            kind: The name of its body.
-            jobs: Its jobs as they are after the event.
-            phases: The id of each courier who begins a new phase of their time, with that phase.
+            event: The event to project.
+            kind: The name of the event's body field.
+            jobs: The affected jobs, in their state after the event.
+            phases: A (courier ID, phase) pair for each courier who enters a new phase.
         """
         self.sequence = event.sequence
         at_us = event_occurred_us(event, kind)
@@ -142,7 +142,7 @@ class Rows:
         self.accesses += [(sequence, at_us, body.role, body.method, subject_id) for subject_id in subjects]
 
     def _add_pay(self, event: events_pb.Event, body: Any, at_us: int) -> None:
-        """Add the pay lines of couriers and reviewers, and the transfers of everybody."""
+        """Add pay lines for couriers and reviewers, and a line for every personal transfer."""
         job_id, review_id = get_posting_subjects(body)
         for number, leg in enumerate(select_statement_legs(body.postings)):
             self.pay.append(
@@ -163,7 +163,7 @@ class Rows:
             )
 
 
-# Functions that add the rows of single kinds of events. ``Rows.add`` adds those of jobs, couriers, pay and decisions.
+# Row builders for specific event kinds. ``Rows.add`` itself handles jobs, couriers, pay and decisions.
 _ROWS: dict[str, Callable[[Rows, int, Any, int], None]] = require_exhaustive(
     {
         "job_rated": Rows._add_rating,
@@ -179,7 +179,7 @@ _ROWS: dict[str, Callable[[Rows, int, Any, int], None]] = require_exhaustive(
 
 
 class Projections:
-    """Writes rows, and in the same transaction the sequence of the last projected event."""
+    """Writes projection rows, and advances the last projected sequence number in the same transaction."""
 
     def __init__(self, store: LogStore) -> None:
         self._store = store
@@ -188,20 +188,20 @@ class Projections:
         self.sequence = 0
 
     async def load(self) -> int:
-        """Read and return the sequence of the last projected event.
+        """Load and return the sequence number of the last projected event.
 
-        Also delete the later rows of people who are being erased. They are written again from the log.
+        Also delete any later rows for people who are being erased. Those rows are rebuilt from the log.
         """
         self.sequence = await self._pool.fetchval(query("projected"), self._market_id)
         await self._pool.execute(query("drop_rows_to_rename"), self._market_id, self.sequence)
         return self.sequence
 
     async def write(self, rows: Rows, complete_until: int | None = None) -> None:
-        """Write rows and the sequence of the last projected event. Safe to repeat after a lost connection.
+        """Write rows and advance the last projected sequence number. Safe to retry after a lost connection.
 
         Args:
-            rows: The rows.
-            complete_until: The sequence up to which no rows are missing; by default ``rows.sequence``.
+            rows: The rows to write.
+            complete_until: The sequence number up to which the projections are complete. Defaults to ``rows.sequence``.
 
         Raises:
             TablesBehind: The database has lost earlier rows or these events.
@@ -209,7 +209,7 @@ class Projections:
         """
         sequence = rows.sequence if complete_until is None else complete_until
         async with short_transaction(self._pool) as connection:
-            # The rows follow from replicated events, and are written again if a failover loses them.
+            # Don't wait for replicas: the rows derive from replicated events, and are rebuilt if a failover loses them.
             await connection.execute("SET LOCAL synchronous_commit = local")
             arguments = self._market_id, sequence, self.sequence, self._store.epoch, rows.sequence
             if await connection.execute(query("advance_projection"), *arguments) != "UPDATE 1":
@@ -234,7 +234,7 @@ class Projections:
 
 
 async def write_pay(connection: Connection, market_id: str, rows: Rows) -> None:
-    """Write the rows from which people are paid and billed. pay_tables.py compares these tables with the log."""
+    """Write the rows used for payouts and billing. pay_tables.py verifies these tables against the log."""
     await _insert(connection, market_id, "project_pay", rows.pay)
     await _insert(connection, market_id, "project_accounts", rows.accounts.rows)
     for name, settlement in rows.accounts.settlements:

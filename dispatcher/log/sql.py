@@ -11,21 +11,21 @@ from typing import Any, TypeAlias
 import asyncpg
 from google.protobuf.message import Message
 
-# A connection that a caller opened, or one from a pool.
+# A standalone or pooled connection.
 Connection: TypeAlias = asyncpg.Connection | asyncpg.pool.PoolConnectionProxy
 Database: TypeAlias = Connection | asyncpg.Pool
 
-# The exceptions that mean that the database does not respond or refuses a statement. asyncpg raises InternalClientError
-# for a connection that breaks in the middle of a response.
+# Errors raised when the database is unreachable or rejects a statement. asyncpg raises InternalClientError if a
+# connection breaks in the middle of a response.
 DATABASE_ERRORS = (asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError, TimeoutError)
 
-# Seconds of silence after which PostgreSQL ends a short transaction. The query lock_market has the same limit.
+# The idle timeout after which PostgreSQL aborts a short transaction. The lock_market query uses the same timeout.
 SILENCE_LIMIT_S = 3
 
 
 @cache
 def query(name: str) -> str:
-    """Return the text of a query. In the files of the folder queries, each follows a line ``-- name: <name>``."""
+    """Return a query's SQL. In the files under ``queries/``, each query is preceded by a ``-- name: <name>`` line."""
     return _load_queries()[name]
 
 
@@ -43,29 +43,29 @@ def _load_queries() -> dict[str, str]:
 
 
 def _read_sql_files(folder: str) -> dict[str, str]:
-    """Return the text of each SQL file in a folder of this package, by its name."""
+    """Return the contents of each SQL file in one of this package's directories, keyed by file name."""
     files = resources.files("dispatcher.log").joinpath(folder).iterdir()
     return {file.name: file.read_text("utf-8-sig") for file in files if file.name.endswith(".sql")}
 
 
 async def fetch_only_row(database: Database, name: str, *arguments: object) -> asyncpg.Record:
-    """Run a query that always returns one row, and return this row."""
+    """Run a query that always returns exactly one row, and return that row."""
     row = await database.fetchrow(query(name), *arguments)
     assert row is not None, f"the query {name} returned no row"
     return row
 
 
 def load_migrations() -> list[tuple[int, str]]:
-    """Return the number and the text of each migration, in order."""
+    """Return a (number, SQL) pair for each migration, in order."""
     return sorted((int(name.split("_")[0]), text) for name, text in _read_sql_files("migrations").items())
 
 
 @asynccontextmanager
 async def transaction(connection: Connection, **options: Any) -> AsyncIterator[None]:
-    """Commit after the block, or roll back and re-raise its exception. ``options``: those of asyncpg's transactions.
+    """Run the block in a transaction, rolling back and re-raising on error. ``options`` are passed to asyncpg.
 
-    If the rollback fails, asyncpg's own context manager raises that error instead. A cancelled task would then mistake
-    its cancellation for an outage, and retry.
+    Unlike asyncpg's own context manager, this never masks the original exception with a rollback failure, which would
+    make a cancelled task mistake its cancellation for an outage and retry.
     """
     open_transaction = connection.transaction(**options)
     await open_transaction.start()
@@ -76,7 +76,7 @@ async def transaction(connection: Connection, **options: Any) -> AsyncIterator[N
         try:
             await open_transaction.rollback()
         except DATABASE_ERRORS:
-            with suppress(asyncpg.InterfaceError):  # its pool has taken it back
+            with suppress(asyncpg.InterfaceError):  # already returned to the pool
                 connection.terminate()
         raise
 
@@ -85,10 +85,9 @@ async def transaction(connection: Connection, **options: Any) -> AsyncIterator[N
 
 @asynccontextmanager
 async def short_transaction(pool: asyncpg.Pool) -> AsyncIterator[Connection]:
-    """Begin a transaction that PostgreSQL ends if this process falls silent.
+    """Start a transaction that PostgreSQL aborts if it is idle for SILENCE_LIMIT_S seconds.
 
-    Otherwise a process that loses its network would keep the locks of its rows until TCP gives up, which can take
-    hours.
+    Otherwise, a process that loses connectivity would keep its row locks until TCP times out, which can take hours.
     """
     async with pool.acquire() as connection, transaction(connection):
         await connection.execute(f"SET LOCAL idle_in_transaction_session_timeout = '{SILENCE_LIMIT_S}s'")
@@ -99,7 +98,7 @@ async def short_transaction(pool: asyncpg.Pool) -> AsyncIterator[Connection]:
 async def require_replication(connection: Connection) -> AsyncIterator[None]:
     """Raise QueryCanceledError after the block if a commit in it did not wait for the synchronous replicas.
 
-    If somebody cancels that wait, PostgreSQL reports success and only adds a warning.
+    If that wait is cancelled, PostgreSQL still reports success and only emits a warning.
     """
     warnings: list[bool] = []
 
@@ -110,7 +109,7 @@ async def require_replication(connection: Connection) -> AsyncIterator[None]:
     try:
         yield
     finally:
-        with suppress(asyncpg.InterfaceError):  # the connection has ended
+        with suppress(asyncpg.InterfaceError):  # the connection is closed
             connection.remove_log_listener(note)
 
     if any(warnings):
@@ -118,19 +117,19 @@ async def require_replication(connection: Connection) -> AsyncIterator[None]:
 
 
 async def begin_rewriting(connection: Connection, market_id: str) -> None:
-    """Lock the records of a market for rewriting, until the end of the transaction."""
+    """Lock a market's records for rewriting until the transaction ends."""
     await connection.execute(query("lock_rewriting"), market_id)
 
 
 async def note_rewriting(connection: Connection, market_id: str, sequence: int) -> None:
-    """Record that the log was rewritten: copies that end before event ``sequence`` are outdated."""
+    """Record that the log was rewritten, so that copies ending before event ``sequence`` count as outdated."""
     await connection.execute(query("note_rewriting"), market_id, sequence)
 
 
 async def write_changed(
     connection: Connection, query_name: str, market_id: str, rows: Iterable[tuple[Any, bytes, Message]]
 ) -> int:
-    """Write the records that have changed, and return their number. ``rows``: key, old bytes, new record."""
+    """Write the records that changed and return how many there were. Each row is (key, old bytes, new record)."""
     changes = []
     for key, old_body, record in rows:
         new_body = record.SerializeToString()

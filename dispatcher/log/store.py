@@ -47,34 +47,34 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-# Key of the lock for migrations: any constant that all processes share.
+# Advisory lock key for migrations. The value is arbitrary, but all processes must use the same one.
 MIGRATION_LOCK = 7_164_190_001
-# The last migration of version 0.3.0.
+# The last migration in version 0.3.0.
 OLDEST_SCHEMA = 27
-# Events in one query. Between two queries, a server that loads its log can react to signals.
+# Events read per query. Batching lets a server handle signals while it loads a long log.
 READ_BATCH = 1_000
-# Larger than every sequence.
+# Greater than any sequence number.
 FROM_THE_END = 2**63 - 1
-# Keep the latest RECENT_SNAPSHOTS snapshots, up to EARLIER_SNAPSHOTS older ones at about equal distances, and one
-# before each month. Each has a few megabytes for a large market.
+# Keep the latest RECENT_SNAPSHOTS snapshots, up to EARLIER_SNAPSHOTS older ones at roughly even intervals, and one
+# from before the start of each month. A large market's snapshot takes up a few megabytes.
 RECENT_SNAPSHOTS = 40
 EARLIER_SNAPSHOTS = 40
-# Epoch of a market that is being restored: so low that attempts to serve it cannot raise it above zero.
+# Epoch of a market that is being restored. It is so low that attempts to serve the market cannot raise it above zero.
 RESTORING = -(2**40)
 
-# Timeout of a statement. After that the connection counts as lost.
+# Statement timeout, after which the connection is considered lost.
 COMMAND_LIMIT_S = 15.0
-# Timeout of a migration statement, which can build an index of a large table, or wait for another process to do so.
+# Timeout for migration statements, which may index a large table or wait for another process that is doing so.
 MIGRATION_LIMIT_S = 24 * 3600.0
-# Timeout of an append that waits for a synchronous replica. To cancel it would let readers see its events.
+# Timeout for an append that is waiting for a synchronous replica. Cancelling it would expose unreplicated events.
 REPLICA_LIMIT_S = 24 * 3600.0
-# Bytes of a test write: more than a packet holds, because a broken network may drop only large ones.
+# Size of a test write. It spans more than one packet, because a faulty network may drop only large packets.
 TEST_WRITE_BYTES = 1_800
 
-# The name of a pool's sessions. A takeover ends no session with another name.
+# The application_name of pooled sessions. A takeover only terminates sessions with this name.
 APPLICATION = "gig"
 
-# Events of one market in one query of ``read_news``.
+# Maximum number of events per market in each ``read_news`` query.
 NEWS_BATCH = 500
 
 LOST_EVENTS_MESSAGE = (
@@ -84,15 +84,15 @@ LOST_EVENTS_MESSAGE = (
 
 
 async def open_pool(dsn: str | Connector, size: int = 5) -> asyncpg.Pool:
-    """Return a pool of connections to the database, after migrating it to the current schema.
+    """Migrate the database to the current schema and return a connection pool.
 
     Args:
-        dsn: The URL of the database, or a connector to it.
+        dsn: The database URL or a connector.
         size: The maximum number of connections.
 
     Raises:
-        ClientConfigurationError: The URL leads to a pooler in transaction mode.
-        OlderDatabase: The database is from before version 0.3.0.
+        ClientConfigurationError: The URL points to a connection pooler in transaction mode.
+        OlderDatabase: The database predates version 0.3.0.
     """
     connector = Connector(dsn) if isinstance(dsn, str) else dsn
     connection = await connector.connect(command_timeout=MIGRATION_LIMIT_S)
@@ -107,7 +107,7 @@ async def open_pool(dsn: str | Connector, size: int = 5) -> asyncpg.Pool:
 
 
 def run_connected(dsn: str, work: Callable[[Connection], Awaitable[T]]) -> T:
-    """Return the result of ``work``, which gets a new connection. For child processes."""
+    """Run ``work`` on a new connection and return its result. Intended for child processes."""
 
     async def run() -> T:
         connection = await Connector(dsn).connect(command_timeout=COMMAND_LIMIT_S)
@@ -120,7 +120,7 @@ def run_connected(dsn: str, work: Callable[[Connection], Awaitable[T]]) -> T:
 
 
 async def migrate(connection: Connection) -> None:
-    """Apply missing migrations, each in a transaction, under an advisory lock. Raise OlderDatabase."""
+    """Apply pending migrations under an advisory lock, each in its own transaction. May raise OlderDatabase."""
     await connection.execute("SELECT pg_advisory_lock($1)", MIGRATION_LOCK)
     try:
         await check_age(connection)
@@ -137,7 +137,7 @@ async def migrate(connection: Connection) -> None:
 
 
 async def check_age(database: Database) -> None:
-    """Raise OlderDatabase if the database, or one of its logs, is from before version 0.3.0. An empty one passes."""
+    """Raise OlderDatabase if the database or any of its logs predates version 0.3.0. An empty database is accepted."""
     if await database.fetchval("SELECT to_regclass('market')") is None:
         return
 
@@ -148,19 +148,19 @@ async def check_age(database: Database) -> None:
 
 
 def to_sql_time(time_us: int) -> datetime:
-    """Return a market time as PostgreSQL needs it."""
+    """Convert a market time to a UTC datetime for use as a query parameter."""
     return datetime.fromtimestamp(time_us / SECOND, UTC)
 
 
 class LogReader:
-    """Reads the log of one market. ``database``: a pool, or a connection."""
+    """Reads one market's event log through a connection pool or a single connection."""
 
     def __init__(self, database: Database, market_id: str) -> None:
         self.database = database
         self.market_id = market_id
 
     async def read(self, after: int = 0) -> AsyncIterator[events_pb.Event]:
-        """Yield the events with a sequence above ``after``, in order."""
+        """Yield the events with sequence numbers greater than ``after``, in order."""
         while True:
             rows = await self.database.fetch(query("read"), self.market_id, after, READ_BATCH)
             for row in rows:
@@ -170,22 +170,22 @@ class LogReader:
                 return
 
     async def read_batch(self, after: int, count: int = READ_BATCH) -> list[events_pb.Event]:
-        """Return the next events after a sequence: ``count``, or fewer at the end of the log."""
+        """Return up to ``count`` events following the sequence number ``after``."""
         rows = await self.database.fetch(query("read"), self.market_id, after, count)
         return [self.parse_event(self.market_id, row["sequence"], row["body"]) for row in rows]
 
     async def read_among(self, sequences: Sequence[int]) -> list[events_pb.Event]:
-        """Return the events with these sequences, in order."""
+        """Return the events with the given sequence numbers, in order."""
         rows = await self.database.fetch(query("events_among"), self.market_id, sequences)
         return [self.parse_event(self.market_id, row["sequence"], row["body"]) for row in rows]
 
     @staticmethod
     def parse_event(market_id: str, sequence: int, body: bytes) -> events_pb.Event:
-        """Return the event of a row.
+        """Parse and validate a stored event.
 
         Raises:
-            DamagedLog: The bytes are not a usable event with this sequence.
-            NewerLog: This version does not know the kind of the event.
+            DamagedLog: The bytes are not a valid event, or its sequence number does not match.
+            NewerLog: The event type is unknown to this version of the server.
         """
         try:
             event = events_pb.Event.FromString(body)
@@ -201,22 +201,22 @@ class LogReader:
         return event
 
     async def event(self, sequence: int) -> events_pb.Event:
-        """Return the event with this sequence. Raise NotFound."""
+        """Return the event with the given sequence number, or raise NotFound."""
         body = await self.database.fetchval(query("event"), self.market_id, sequence)
         if body is None:
             raise NotFound("event", str(sequence))
         return events_pb.Event.FromString(body)
 
     async def length(self) -> int:
-        """Return the last sequence on the log; 0 for an unknown market."""
+        """Return the sequence number of the last event in the log, or 0 for an unknown market."""
         return int(await self.database.fetchval(query("last_sequence"), self.market_id) or 0)
 
     async def snapshot_sequences(self) -> list[int]:
-        """Return the sequences of the snapshots, the latest first."""
+        """Return the sequence numbers of the stored snapshots, newest first."""
         return [row["sequence"] for row in await self.database.fetch(query("snapshot_sequences"), self.market_id)]
 
     async def latest_snapshot(self, before: int = FROM_THE_END) -> tuple[snapshot_pb.MarketSnapshot, str] | None:
-        """Return market and measures of the last snapshot with a sequence below ``before``, or None."""
+        """Return the market state and measures from the last snapshot taken before sequence ``before``, or None."""
         row = await self.database.fetchrow(query("snapshot_before"), self.market_id, before)
         if row is None:
             return None
@@ -227,13 +227,13 @@ class LogReader:
 
 @dataclass(slots=True)
 class KnownEnd:
-    """The furthest end of a log that this process knows of. It reveals what a failover or a restore has lost.
+    """The furthest log position that this process has seen, used to detect events lost in a failover or restore.
 
     Attributes:
         epoch: The epoch of the latest known writer.
-        sequence: The last event that this writer has acknowledged.
-        lost: How many acknowledged events the log lacked when this process acquired it. The count is kept until the
-            market has recorded the loss.
+        sequence: The sequence number of the last event that writer acknowledged.
+        lost: The number of acknowledged events that were missing when this process acquired the log. The count is kept
+            until the market has recorded the loss.
     """
 
     epoch: int = 0
@@ -241,12 +241,12 @@ class KnownEnd:
     lost: int = 0
 
     def note(self, epoch: int, sequence: int) -> None:
-        """Learn how far a writer has written."""
+        """Record a writer's position, unless a later one is already known."""
         self.epoch, self.sequence = max((self.epoch, self.sequence), (epoch, sequence))
 
 
 class LogStore(LogReader):
-    """The log of one market. It is read-only until ``acquire`` makes this process the writer."""
+    """One market's event log, which is read-only until ``acquire`` makes this process the writer."""
 
     def __init__(self, pool: asyncpg.Pool, market_id: str, known: KnownEnd | None = None) -> None:
         super().__init__(pool, market_id)
@@ -254,13 +254,13 @@ class LogStore(LogReader):
         self.known = known or KnownEnd()
         self.epoch = 0
         self.last_sequence = 0
-        # True during ``acquire``, when the epoch in the database can be ahead of this one.
+        # True during ``acquire``, when the database's epoch may be ahead of ``self.epoch``.
         self.acquiring = False
-        # Whether the log ended with the last event of a restored backup when this process acquired it.
+        # Whether the log had been restored from a backup and not appended to since, when this process acquired it.
         self.is_restored = False
 
     async def acquire(self) -> None:
-        """Become the only writer: appends of the previous one are refused from now on. Raise RestoreUnfinished."""
+        """Become the sole writer and fence off the previous one. Raise RestoreUnfinished if a restore is incomplete."""
         await self._begin_epoch()
         if self.epoch <= 0:
             raise RestoreUnfinished(self.market_id)
@@ -274,7 +274,7 @@ class LogStore(LogReader):
     async def _begin_epoch(self) -> None:
         self.acquiring = True
         try:
-            # Once this write is replicated, so are all earlier ones, even those whose writer gave up waiting.
+            # Once this write has replicated, so have all earlier ones, even if their writer stopped waiting.
             async with self.pool.acquire() as connection, require_replication(connection):
                 row = await fetch_only_row(connection, "acquire", self.market_id, self.known.epoch)
             self.epoch = row["epoch"]
@@ -284,10 +284,10 @@ class LogStore(LogReader):
             self.acquiring = False
 
     async def begin_restore(self) -> None:
-        """Become the only writer for a restore. No other process can acquire the market until ``end_restore``.
+        """Become the sole writer for a restore. No other process can acquire the market until ``end_restore``.
 
-        Hold the market's lock. What an interrupted restore has written is deleted. Raises WrongState if the market
-        has other events.
+        The caller must hold the market's lock. Data left by an interrupted restore is deleted. Raise WrongState if the
+        market has any other events.
         """
         async with self.pool.acquire() as connection, transaction(connection):
             if await connection.fetchval(query("discard_restore"), self.market_id, timeout=MIGRATION_LIMIT_S):
@@ -301,7 +301,7 @@ class LogStore(LogReader):
         self.epoch = await self.pool.fetchval(query("set_epoch"), self.market_id, self.epoch, RESTORING)
 
     async def end_restore(self) -> None:
-        """Let the market be served."""
+        """Mark the restore as complete, so that the market can be served."""
         self.epoch = await self.pool.fetchval(query("end_restore"), self.market_id, self.epoch)
 
     async def append(self, events: Sequence[events_pb.Event]) -> None:
@@ -309,7 +309,7 @@ class LogStore(LogReader):
 
         Raises:
             StaleWriter: Another process has acquired the market.
-            LogRewound: The database has lost this writer's epoch, or events that it acknowledged.
+            LogRewound: The database has lost this writer's epoch or some of its acknowledged events.
         """
         async with self.pool.acquire() as connection, require_replication(connection):
             watch = asyncio.create_task(self._end_if_stuck(connection))
@@ -320,9 +320,9 @@ class LogStore(LogReader):
         self.known.note(self.epoch, self.last_sequence)
 
     async def _end_if_stuck(self, connection: Connection) -> None:
-        """End the session of an append after COMMAND_LIMIT_S, unless it waits for a synchronous replica.
+        """Terminate an append's session after COMMAND_LIMIT_S, unless it is waiting for a synchronous replica.
 
-        After a timeout, the driver would wait without a limit for a response on the same connection.
+        asyncpg's own timeout is not enough: once it expires, asyncpg waits indefinitely on the same connection.
         """
         pid = connection.get_server_pid()
         with suppress(*DATABASE_ERRORS):
@@ -334,7 +334,7 @@ class LogStore(LogReader):
                     ):
                         break
 
-        with suppress(asyncpg.InterfaceError):  # it has ended by itself
+        with suppress(asyncpg.InterfaceError):  # the append has already finished
             connection.terminate()
 
     async def _insert(self, events: Sequence[events_pb.Event], connection: Connection) -> None:
@@ -360,12 +360,12 @@ class LogStore(LogReader):
         """Check that the database still has this writer's epoch and events.
 
         Args:
-            rows: The result of the query ``epochs`` for this market.
-            written_sequence: The last event that the log must contain.
+            rows: The result of the ``epochs`` query for this market.
+            written_sequence: The sequence number that the log must have reached.
 
         Raises:
-            StaleWriter: The log has a later writer.
-            LogRewound: The log lacks this epoch or that event.
+            StaleWriter: A newer writer has acquired the log.
+            LogRewound: The log has fallen behind this writer's epoch or ``written_sequence``.
         """
         if not rows or rows[0]["epoch"] > self.epoch:
             raise StaleWriter(self.market_id)
@@ -374,7 +374,7 @@ class LogStore(LogReader):
 
     @asynccontextmanager
     async def as_of_now(self) -> AsyncIterator[LogReader]:
-        """Return the log as it is now. An erasure that rewrites it meanwhile cannot mix old and new ids."""
+        """Yield a reader with a consistent view of the log, so that a concurrent erasure cannot mix old and new IDs."""
         async with (
             self.pool.acquire() as connection,
             transaction(connection, isolation="repeatable_read", readonly=True),
@@ -382,28 +382,28 @@ class LogStore(LogReader):
             yield LogReader(connection, self.market_id)
 
     async def save_snapshot(self, snapshot: bytes, measures: str, sequence: int) -> None:
-        """Save the serialized market and measures after a durable event, and delete some of the older snapshots."""
+        """Save the serialised market and measures as of a committed event, and prune older snapshots."""
         parts = [compress_snapshot(part) for part in (snapshot, measures.encode())]
-        # The new snapshot is one of the latest.
+        # The new snapshot counts towards RECENT_SNAPSHOTS.
         retention = RECENT_SNAPSHOTS - 1, _snapshot_interval(sequence)
         await self.pool.execute(query("save_snapshot"), self.market_id, self.epoch, sequence, *parts, *retention)
 
 
 def _snapshot_interval(sequence: int) -> int:
-    """Return the number of events between the older snapshots that are kept for a log of this length.
+    """Return the spacing, in events, of the older snapshots to keep for a log of this length.
 
-    It is a power of two, so that when it grows, the snapshots to keep are among those that were kept before.
+    The spacing is a power of two, so that each increase keeps a subset of the snapshots that were kept before.
     """
     return 1 << (max(sequence - 1, 0) // EARLIER_SNAPSHOTS).bit_length()
 
 
 def compress_snapshot(part: bytes) -> bytes:
-    """Compress a part of a snapshot for the database."""
+    """Compress a snapshot's market state or measures for storage."""
     return zlib.compress(part, 1)
 
 
 async def can_write(pool: asyncpg.Pool, market_id: str) -> bool:
-    """Return whether this process could append to a market's log now, replicas included. The log stays as it is."""
+    """Return whether this process could commit to a market's log and its replicas now. The log is left unchanged."""
     try:
         async with short_transaction(pool) as connection:
             sequence = FROM_THE_END - secrets.randbits(32)
@@ -417,29 +417,29 @@ async def can_write(pool: asyncpg.Pool, market_id: str) -> bool:
 
 
 async def list_market_ids(database: Database) -> list[str]:
-    """Return the ids of the markets in the database."""
+    """Return the IDs of all markets in the database."""
     return [row["market_id"] for row in await database.fetch(query("markets"))]
 
 
 async def fetch_log_ends(database: Database) -> dict[str, tuple[int, int]]:
-    """Return the epoch and the last sequence of each market, except of markets that are being restored."""
+    """Return each market's epoch and last sequence number, skipping markets that are being restored."""
     rows: list[Any] = await database.fetch(query("ends_of_logs"))
     return {row["market_id"]: (row["epoch"], row["last_sequence"]) for row in rows}
 
 
-# --- New events of several logs in one query, for processes that keep copies of the markets
+# --- Polling several logs in one query, for processes that keep copies of the markets
 
 
 @dataclass(frozen=True, slots=True)
 class LogNews:
-    """What is new on a log.
+    """A log's current position and the events that a copy of the market has yet to apply.
 
     Attributes:
-        last_sequence: The sequence of its last event.
-        projected_sequence: The sequence of the last event that the SQL projections include.
-        rewrite_sequence: The sequence that its latest rewrite has recorded, or 0. That rewrite has outdated the copies
-            that end before this sequence.
-        rows: The sequence and the bytes of the copy's last event, and of those after it.
+        last_sequence: The sequence number of the log's last event.
+        projected_sequence: The sequence number of the last event applied to the SQL projections.
+        rewrite_sequence: The sequence number recorded by the log's latest rewrite, or 0. Copies that have not reached
+            this number are stale.
+        rows: The sequence number and serialised body of the copy's last event and of each later one.
     """
 
     last_sequence: int
@@ -448,17 +448,17 @@ class LogNews:
     rows: Sequence[tuple[int, bytes]]
 
     def events(self, market_id: str) -> list[events_pb.Event]:
-        """Return the events of the rows. Raises DamagedLog or NewerLog if one cannot be used."""
+        """Parse the rows into events. Raise DamagedLog or NewerLog if any of them is unusable."""
         return [LogReader.parse_event(market_id, sequence, body) for sequence, body in self.rows]
 
 
 async def read_news(database: Database, copies: Mapping[str, int], *, with_last: bool = False) -> dict[str, LogNews]:
-    """Return the new events of each log.
+    """Fetch the next batch of events from each log, keyed by market ID.
 
     Args:
         database: A pool or a connection.
-        copies: The last event of each copy, by market.
-        with_last: Return the rows also if there are no later events.
+        copies: The sequence number of each copy's last event, by market ID.
+        with_last: Whether to return a copy's last event even if there are no newer ones.
     """
     all_rows = await database.fetch(query("follow"), list(copies), list(copies.values()), NEWS_BATCH, with_last)
 

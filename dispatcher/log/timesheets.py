@@ -16,7 +16,7 @@ from gig.v1.events_pb2 import Event
 async def fetch_month(
     pool: asyncpg.Pool, market_id: str, month: Month, courier_id: str
 ) -> dict[str, list[months_pb.TimesheetRow]]:
-    """Return the shifts that begin in a month, by courier. ``courier_id``: empty for everybody."""
+    """Return the shifts that start in a month, by courier. An empty ``courier_id`` selects all couriers."""
     bounds = to_sql_time(month.start_us), to_sql_time(month.end_us)
     rows = await pool.fetch(query("shifts_of_month"), market_id, courier_id, *bounds)
 
@@ -38,7 +38,7 @@ async def fetch_month(
 async def fetch_shifts_to_correct(
     pool: asyncpg.Pool, market_id: str, request: months_pb.CorrectShiftRequest
 ) -> tuple[months_pb.Shift, ...]:
-    """Return the shift that a correction names, and the courier's shifts in its time."""
+    """Return the shift being corrected, plus any of the courier's shifts that overlap the requested times."""
     bounds = to_sql_time(timestamp_us(request.start_time)), to_sql_time(timestamp_us(request.end_time))
     rows = await pool.fetch(query("shifts_to_correct"), market_id, request.courier_id, request.shift_id, *bounds)
     return tuple(get_event_shift(Event.FromString(row["body"])) for row in rows)

@@ -25,7 +25,7 @@ SET_BY_HUMANS = (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_E
 ACCEPTED = courier_pb.OFFER_OUTCOME_ACCEPTED
 TAKEN = courier_pb.OFFER_OUTCOME_TAKEN
 
-# By event: the states of a job in which it can happen, and the next state. The states are simpler than the market's.
+# For each event type, the job states that allow it and the resulting state. The states are simpler than the market's.
 _TRANSITIONS: dict[str, tuple[frozenset[str], str]] = require_known_keys(
     {
         "job_quoted": (frozenset({"new"}), "quoted"),
@@ -46,47 +46,47 @@ _TRANSITIONS: dict[str, tuple[frozenset[str], str]] = require_known_keys(
     "transitions of a job by event",
 )
 
-# Limit of listed violations. All violations are counted.
+# Violations beyond this limit are counted but not listed.
 MAX_LISTED_VIOLATIONS = 20
 
 
-# --- Invariants of each event
+# --- Per-event invariants
 
 
 @dataclass(slots=True, kw_only=True)
 class LogChecker:
-    """Checks every event in order, with a sentence for each broken invariant.
+    """Checks events in log order and describes each violation of the following invariants.
 
-    - A job is placed once, has one courier at a time, and ends once. Only an expired job can queue again.
-    - A job has one open offer, or those of one wave. One courier accepts, and the other offers then count as taken.
+    - A job is placed once, has one courier at a time, and ends once. An ended job can be requeued only if it expired.
+    - A job has at most one open offer or wave. Once a courier accepts, the wave's other offers are closed as taken.
     - A courier has one offer at a time, and no more jobs than the policy allows.
-    - A courier goes offline with a job only if somebody keeps its goods.
-    - One courier at a time has a scheduled job reserved.
-    - Plans keep the invariants of ``PlanChecker``.
+    - A courier can go offline with a job only if its goods are recorded as kept between shifts.
+    - A scheduled job is reserved by at most one courier at a time.
+    - Plans satisfy the invariants in ``PlanChecker``.
     - An offer is answered once, for all of its jobs. Each side rates a job once.
-    - Only a named human restricts or ends an account, and gives the reason.
-    - Postings add up to zero. Sequences have no gaps, times never decrease, and no step happens after its report.
+    - An account can be restricted or ended only by a named person, who must give a reason.
+    - Postings sum to zero. Sequence numbers have no gaps, time never decreases, and no step is dated after its report.
     """
 
-    # job id -> state, as in _TRANSITIONS
+    # job ID -> state, as in _TRANSITIONS
     jobs: dict[str, str] = field(default_factory=dict)
     placed: set[str] = field(default_factory=set)
-    # courier id -> jobs in progress; offline couriers have no entry
+    # courier ID -> jobs in progress; offline couriers have no entry
     jobs_by_courier: dict[str, set[str]] = field(default_factory=dict)
-    # courier id -> open offer
+    # courier ID -> open offer
     offer_by_courier: dict[str, str] = field(default_factory=dict)
-    # offer id -> (jobs, courier)
+    # offer ID -> (jobs, courier)
     open_offers: dict[str, tuple[tuple[str, ...], str]] = field(default_factory=dict)
-    # job id -> open offers
+    # job ID -> open offers
     offers_by_job: dict[str, set[str]] = field(default_factory=dict)
     max_jobs: int = 1
-    # Jobs that do not count against that limit
+    # Jobs that do not count towards max_jobs
     parcels: set[str] = field(default_factory=set)
-    # job id -> courier who has accepted the job
+    # job ID -> courier who accepted the job
     courier_by_job: dict[str, str] = field(default_factory=dict)
-    # Jobs whose goods are kept between two shifts
+    # Jobs whose goods are being kept between shifts
     kept: set[str] = field(default_factory=set)
-    # job id -> courier who has reserved the scheduled job
+    # job ID -> courier who reserved the scheduled job
     reserved_by: dict[str, str] = field(default_factory=dict)
     # (job, side) of every rating
     rated: set[tuple[str, int]] = field(default_factory=set)
@@ -95,7 +95,7 @@ class LogChecker:
     plans: PlanChecker = field(default_factory=PlanChecker)
 
     def check(self, event: events_pb.Event) -> Iterator[str]:
-        """Yield a sentence for each invariant that the event breaks."""
+        """Yield a message for each invariant that the event violates."""
         name = event.WhichOneof("body") or ""
         body = getattr(event, name)
         for violation in (*self._check_order(event), *self._check_job(name, body), *self._check_people(body)):
@@ -144,7 +144,7 @@ class LogChecker:
                 yield from self._check_transition(name, job_id)
 
     def _check_answered(self, job_id: str, body: events_pb.OfferAnswered) -> Iterator[str]:
-        """Check the state of a job before the answer to an offer, and change it."""
+        """Check that the job's state allows this answer to an offer, then advance the state."""
         before = self.jobs.get(job_id)
         others = self._close_offer(job_id, body.offer_id)
 
@@ -164,7 +164,7 @@ class LogChecker:
             self.jobs[job_id] = "offered" if others else "waiting"
 
     def _close_offer(self, job_id: str, offer_id: str) -> set[str]:
-        """Forget an offer of a job that is closed, and return the job's other open offers."""
+        """Remove a closed offer and return the job's remaining open offers."""
         others = self.offers_by_job.pop(job_id, set()) - {offer_id}
         if others:
             self.offers_by_job[job_id] = others
@@ -248,7 +248,7 @@ class LogChecker:
 
     def _check_offer(self, offer: offer_pb.Offer) -> Iterator[str]:
         jobs = tuple(offered.job_id for offered in offer.jobs)
-        # An operator may give a busy driver one next ride.
+        # An operator may assign one more ride to a driver who is already busy.
         has_ride = any(offered.kind == types_pb.JOB_KIND_RIDE for offered in offer.jobs)
         max_jobs = self.max_jobs + bool(offer.intervention_decision_id and has_ride)
         if offer.courier_id not in self.jobs_by_courier or offer.courier_id in self.offer_by_courier:
@@ -277,7 +277,7 @@ def _job_ids(body: object) -> list[str]:
     return [str(getattr(body, "job_id", ""))]
 
 
-# --- A whole log
+# --- Verifying an entire log
 
 
 @dataclass(slots=True)
@@ -285,8 +285,8 @@ class LogVerifier:
     """Verifies a log: call ``check`` for every event in order, then ``finish``.
 
     Attributes:
-        violation_count: The number of all violations.
-        first_violations: Sentences about the first ones.
+        violation_count: The total number of violations.
+        first_violations: Messages for the first MAX_LISTED_VIOLATIONS violations.
     """
 
     acks: AckCheck = field(default_factory=lambda: AckCheck([]))
@@ -299,12 +299,12 @@ class LogVerifier:
     def check(self, event: events_pb.Event) -> None:
         """Verify one event."""
         self.events += 1
-        # Both checks report postings that do not balance, in the same words.
+        # Both checks report unbalanced postings with the same message, so remove duplicates.
         self._add(dict.fromkeys([*self._checker.check(event), *self._ledger.check(event)]))
         self.acks.check(event)
 
     def finish(self) -> None:
-        """Compare the log with the acknowledgements."""
+        """Record a violation for each acknowledged write that is missing from the log."""
         self._add(self.acks.missing())
 
     @property
@@ -320,7 +320,7 @@ class LogVerifier:
 
 
 async def verify_log(events: AsyncIterable[events_pb.Event], acks: Iterable[Ack] = ()) -> LogVerifier:
-    """Verify a whole log, and whether it holds everything that was acknowledged."""
+    """Verify an entire log, and check that it contains every acknowledged write."""
     verifier = LogVerifier(AckCheck([*acks]))
     async for event in events:
         verifier.check(event)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 else:
 
     def __getattr__(name: str) -> type:
-        """Import the engine on first use, so that a program can use ``job_model`` without the solvers."""
+        """Import the engine lazily, so that applications can use ``job_model`` without loading the solvers."""
         modules = {"Market": "engine.market", "PositionDelta": "state.positions", "Round": "rounds.problem"}
         if name not in modules:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -31,7 +31,7 @@ import numpy as np
 Handler = Callable[..., None]
 AnyHandler = TypeVar("AnyHandler", bound=Handler)
 
-# All accumulators, by their names in snapshots.
+# All accumulators, keyed by the name used in snapshots.
 ACCUMULATORS: dict[str, type[Any]] = {}
 # The names of occasions: timed triggers, such as the end of a week. They are handled like events, but not logged.
 OCCASIONS: set[str] = set()
@@ -40,10 +40,10 @@ STATE_HANDLERS: set[Handler] = set()
 
 
 def on(*kinds: str, keeps_state: bool = False) -> Callable[[AnyHandler], AnyHandler]:
-    """Call a method of an accumulator for the events of these kinds that belong to the measures' window.
+    """Mark an accumulator method as the handler for events of these kinds within the measurement window.
 
-    With ``keeps_state``, call it also for all other such events up to the window's end. The method then counts only if
-    ``records.is_in_window``.
+    With ``keeps_state``, the method also receives events that don't count towards the window, up to the window's end.
+    It must then check ``records.is_in_window`` before counting anything.
     """
 
     def mark(handler: AnyHandler) -> AnyHandler:
@@ -67,19 +67,19 @@ WEEK_ENDED = declare_occasion("week_ended")
 
 @runtime_checkable
 class StoresPeople(Protocol):
-    """An accumulator that stores ids of people."""
+    """An accumulator that stores person IDs, and so must support erasure."""
 
     def rename(self, person_id: str, pseudonym: str) -> None: ...
 
 
 def register(accumulator: type[Any]) -> None:
-    """Add an accumulator to the measures of every market. Raises ValueError if another accumulator has its name."""
+    """Register an accumulator for every market. Raises ValueError if its name is already taken."""
     if ACCUMULATORS.setdefault(accumulator.__name__, accumulator) is not accumulator:
         raise ValueError(f"two accumulators are named {accumulator.__name__}: rename one")
 
 
 def iter_handlers(accumulator: type[Any]) -> Iterator[tuple[str, Handler]]:
-    """Yield each kind of event that an accumulator handles, with the method."""
+    """Yield an (event kind, method) pair for each kind of event that an accumulator handles."""
     for method in vars(accumulator).values():
         if callable(method):
             for kind in _KINDS.get(method, ()):
@@ -88,24 +88,24 @@ def iter_handlers(accumulator: type[Any]) -> Iterator[tuple[str, Handler]]:
 
 # --- Histograms
 
-# Upper edges of buckets; a last bucket holds everything above. Seconds, unless the name or comment says otherwise.
+# Upper bucket bounds, in seconds. An extra overflow bucket counts any larger values.
 WAIT_EDGES_S = (5, 10, 15, 20, 30, 45, 60, 90, 120, 180, 240, 300, 420, 600, 900, 1200, 1800, 2700, 3600, 5400, 7200)
 ANSWER_EDGES_S = (1, 2, 3, 5, 7.5, 10, 15, 20, 30, 45, 60, 90, 120, 300, 600)
 REPLY_EDGES_S = (600, 3600, 4 * 3600, 86_400, 2 * 86_400, 3 * 86_400, 7 * 86_400, 14 * 86_400, 28 * 86_400)
-# For quantiles, values are rounded to this many binary digits. This changes them by less than 1 %.
+# To compute quantiles, values are rounded to this many significant bits, an error of less than 1 %.
 SIGNIFICANT_BITS = 7
 
 
 @dataclass(slots=True)
 class Histogram:
-    """A distribution of values.
+    """A distribution of values, with Prometheus buckets and approximate quantiles.
 
     Attributes:
-        edges: The upper edges of the buckets that Prometheus gets.
-        counts: One for each bucket, and one for the values above the last edge.
+        edges: The upper bounds of the buckets exported to Prometheus.
+        counts: The count in each bucket, plus one for values above the last bound.
         total: The sum of all values.
-        examples: For each bucket, the id and the value of its latest decision, or None.
-        rounded: How often each value occurs, rounded to SIGNIFICANT_BITS.
+        examples: The ID and value of the latest decision in each bucket, or None.
+        rounded: How often each value occurs, after rounding to SIGNIFICANT_BITS.
     """
 
     edges: tuple[float, ...] = WAIT_EDGES_S
@@ -137,7 +137,7 @@ class Histogram:
         return self.total / self.count if self.count else 0.0
 
     def quantile(self, share: float) -> float:
-        """Return a quantile within 1 %, interpolated between ranks as by ``numpy.quantile``; 0 without values."""
+        """Return a quantile accurate to 1 %, interpolated like ``numpy.quantile``, or 0 if the histogram is empty."""
         if not self.count:
             return 0.0
 
@@ -156,7 +156,7 @@ def ratio(part: float, whole: float) -> float | None:
 
 
 def summarise_histogram(histogram: Histogram) -> dict[str, float | None]:
-    """Return count, mean and quantiles of a distribution."""
+    """Return a histogram's count, mean, median and 90th percentile."""
     if not histogram.count:
         return {"count": 0, "mean": None, "p50": None, "p90": None}
 

@@ -12,8 +12,8 @@ from dispatcher.measures.recording.calendar import count_couriers_time
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.registry import CATALOGUE
 
-# By slug: the values that describe the whole market. The measure's other values are averages over groups of unknown
-# size, such as the couriers who were online at 03:00, or the extreme of one courier.
+# Maps a measure's slug to the keys of its market-wide values. Its other values are not public, because they describe a
+# single extreme case or average over a group of unknown size, such as the couriers who were online at 03:00.
 _MARKET_WIDE_VALUES = {
     "utilisation": ("all",),
     "nudges": ("sent",),
@@ -23,7 +23,7 @@ _MARKET_WIDE_VALUES = {
 
 
 def compute_public_value(measure: Measure, reading: Reading) -> Value:
-    """Return the market's value of a measure, or None if it would describe fewer than ten couriers."""
+    """Return a measure's market-wide value, or None if it would describe fewer than ten couriers."""
     describes_couriers = measure.courier_values is not None
     if describes_couriers and len(reading.records.couriers) < MIN_GROUP:
         return None
@@ -31,10 +31,10 @@ def compute_public_value(measure: Measure, reading: Reading) -> Value:
 
 
 def compute_market_measures(reading: Reading) -> list[tuple[Measure, Values]]:
-    """Return each measure with the market's values by name; "all" if there is only one.
+    """Return each measure with its market-wide values, keyed by name. A single value has the key "all".
 
     The list is empty until ten couriers have completed a job, because even counts and sums would describe individuals.
-    An average over a subgroup, such as reviewers, is left out unless the subgroup is known to have ten people.
+    Averages over a subgroup, such as reviewers, are omitted unless it is known to contain at least ten people.
     """
     couriers = reading.records.couriers.values()
     if sum(courier.jobs_done > 0 for courier in couriers) < MIN_GROUP:
@@ -63,13 +63,13 @@ def _compute_market_wide_values(measure: Measure, reading: Reading) -> Values:
 
 @dataclass(frozen=True, slots=True)
 class CourierMeasure:
-    """A measure of one courier, next to the market's values.
+    """One courier's values for a measure, alongside the market's values for comparison.
 
     Attributes:
         measure: The measure's declaration.
-        values: The courier's values by name; "all" if there is only one.
-        market: The market's values with the same names, without those that are not comparable or would describe
-            fewer than ten people.
+        values: The courier's values, keyed by name. A single value has the key "all".
+        market: The corresponding market-wide values, excluding any that are not comparable or would describe fewer
+            than ten people.
     """
 
     measure: Measure
@@ -78,7 +78,7 @@ class CourierMeasure:
 
 
 def compute_courier_measures(reading: Reading, courier_id: str) -> list[CourierMeasure]:
-    """Return a courier's measures in the order of the catalogue; none if not online in the last five weeks."""
+    """Return a courier's measures in catalogue order, or an empty list if they have been offline for five weeks."""
     return [
         CourierMeasure(measure, values, _compute_comparable_values(measure, reading, values))
         for measure, values in compute_own_values(reading.records, courier_id)
@@ -86,7 +86,7 @@ def compute_courier_measures(reading: Reading, courier_id: str) -> list[CourierM
 
 
 def compute_own_values(records: Records, courier_id: str) -> list[tuple[Measure, Values]]:
-    """Return each measure for which a courier has values, as of ``records.now_us``."""
+    """Return the measures that have values for a courier, along with those values, as of ``records.now_us``."""
     courier = records.couriers.get(courier_id)
     if courier is None:
         return []
@@ -109,6 +109,6 @@ def _compute_comparable_values(measure: Measure, reading: Reading, values: Value
         return {}
 
     market = to_named_values(compute_public_value(measure, reading))
-    # Compare a courier's own value of this week with the mean over couriers.
+    # A courier's value for this week is compared with the mean across all couriers.
     counterparts = {"this week": market.get("mean", market.get("all"))} | dict(market)
     return {name: counterparts[name] for name in values if counterparts.get(name) is not None}

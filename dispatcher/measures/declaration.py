@@ -36,7 +36,7 @@ from dispatcher.measures.units import COMMON_PARTS, Part, Parts, Unit
 
 # --- Metrics
 
-# The value of each sample, by the values of its labels.
+# Maps a tuple of label values to the sample's value.
 Samples = Mapping[Any, float | Histogram]
 ReadSamples = Callable[[Reading], Samples]
 
@@ -52,14 +52,14 @@ class Metric:
     """A Prometheus metric.
 
     Attributes:
-        name: The name, without the ``_total`` of counters.
-        kind: Counter, gauge or histogram. Prometheus takes any fall of a counter for a restart, so a total that a late
-            report or a correction can lower is a gauge.
-        help: The description.
-        read: Returns the samples of a reading.
-        labels: A description of each label's values, by the label's name.
-        people: Whether the metric describes differences between people. Then it is not exported for fewer than ten
-            couriers.
+        name: The metric name, without the ``_total`` suffix for counters.
+        kind: Counter, gauge or histogram. Prometheus treats any decrease in a counter as a reset, so use a gauge for
+            totals that a late report or a correction can reduce.
+        help: The help text.
+        read: A function that extracts the samples from a reading.
+        labels: Maps each label name to a description of its values.
+        people: Whether the metric describes differences between people. If so, it is exported only when there are at
+            least ten couriers.
     """
 
     name: str
@@ -70,12 +70,12 @@ class Metric:
     people: bool = False
 
 
-# Metrics about the market itself, which belong to no measure.
+# Metrics on the state of the market that are not part of any measure.
 MARKET_METRICS: list[Metric] = []
 
 
 def declare_market_metrics(*metrics: Metric, accumulator: type[Any] | None = None) -> None:
-    """Declare metrics about the market itself, and the accumulator that they read."""
+    """Declare metrics on the state of the market, and register the accumulator they read from, if any."""
     if accumulator is not None:
         register(accumulator)
     MARKET_METRICS.extend(metrics)
@@ -98,52 +98,52 @@ def histogram(
 
 
 def to_sample(value: float | Histogram | None) -> Samples:
-    """Return the sample of a metric without labels, or no sample if ``value`` is None."""
+    """Return a single unlabelled sample, or no samples if ``value`` is None."""
     return {} if value is None else {(): value}
 
 
 def to_samples(values: Mapping[str, float], always: Iterable[str] = ()) -> Samples:
-    """Return samples with one label.
+    """Return the samples for a metric with one label.
 
     Args:
-        values: The value of each sample, by the value of the label.
-        always: Keys that are exported as 0 until they have a value. Otherwise Prometheus misses their first increase.
+        values: The sample values, keyed by label value.
+        always: Label values to export as 0 until they have data, so that Prometheus sees their first increase.
     """
     values = {**dict.fromkeys(always, 0), **values}
     return {(name,): value for name, value in values.items()}
 
 
 def to_multilabel_samples(values: Mapping[str, float], *always: Iterable[str]) -> Samples:
-    """Return samples with several labels.
+    """Return the samples for a metric with several labels.
 
     Args:
-        values: The value of each sample, by the values of its labels, separated by slashes.
-        always: The values of each label. Their combinations are exported as 0 until they have a value.
+        values: The sample values, keyed by slash-separated label values.
+        always: The known values for each label. Every combination is exported as 0 until it has data.
     """
     zeros = dict.fromkeys(product(*always), 0.0) if always else {}
     return zeros | {tuple(name.split("/")): value for name, value in values.items()}
 
 
 def to_currency_samples(reading: Reading, samples: Samples) -> Samples:
-    """Return the samples with the label ``currency`` after their own."""
+    """Return the samples with a ``currency`` label appended."""
     return {(*labels, reading.records.policy.currency): value for labels, value in samples.items()}
 
 
 # --- Measures
 
-# One number, or several by name. None: nothing of the kind has happened, or it would compare fewer than ten people.
+# A single number or several named ones. None if there is no data yet, or if fewer than ten people would be compared.
 Value = float | Mapping[str, float | None] | None
 Values = Mapping[str, float | None]
 ReadValue = Callable[[Reading], Value]
 
 
 def to_named_values(value: Value) -> Values:
-    """Return the values of a measure by key; "all" if there is only one."""
+    """Return a measure's values as a mapping. A single value has the key "all"."""
     return value if isinstance(value, Mapping) else {"all": value}
 
 
 class Family(Enum):
-    """The family of a measure, after Casilli, Qualifier, monétiser, automatiser (2017)."""
+    """A category of measures, following Casilli, Qualifier, monétiser, automatiser (2017)."""
 
     MONETISATION = "monetisation"
     QUALIFICATION = "qualification"
@@ -152,7 +152,7 @@ class Family(Enum):
 
 
 class Period(Enum):
-    """What a measure covers on a server. Replays and `gig measures` have one window instead of the first three."""
+    """The period a measure covers on a server. In replays and `gig measures`, one window replaces all but NOW."""
 
     WEEK = "this week"
     LOG = "since the market opened"
@@ -162,13 +162,13 @@ class Period(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Measure:
-    """A measure of the catalogue.
+    """An entry in the measure catalogue.
 
-    The attributes are the arguments of ``measure``, and two that come from the decorated function.
+    Most attributes mirror the arguments to ``measure``. The two below come from the decorated function.
 
     Attributes:
-        text: The description, from the docstring of the function.
-        value: The function, which returns the market's value.
+        text: The description, taken from the function's docstring.
+        value: The function itself, which computes the market-wide value.
     """
 
     slug: str
@@ -187,7 +187,7 @@ class Measure:
     period: Period
 
     def find_window(self, reading: Reading) -> Window:
-        """Return the time that the measure's value in a reading covers."""
+        """Return the time window that this measure covers in the given reading."""
         records = reading.records
         starts_us = {
             Period.WEEK: records.week_start_us if records.is_weekly else 0,
@@ -197,7 +197,7 @@ class Measure:
         return Window(*reading.window.clip(start_us, reading.window.end_us))
 
     def describe(self, key: str) -> Part:
-        """Return the label and the unit of a value. The key of a measure's only value is "all"."""
+        """Return the label and unit for the value with this key. Single-valued measures use the key "all"."""
         part = self.parts.get(key, COMMON_PARTS.get(key, key))
         return part if isinstance(part, Part) else Part(part, self.unit)
 
@@ -221,25 +221,25 @@ def measure(
     courier_values: Callable[[CourierRecord, Records], Values] | None = None,
     comparable: bool = True,
 ) -> Callable[[ReadValue], ReadValue]:
-    """Return a decorator that adds a measure to the catalogue. The module's docstring has an example.
+    """Return a decorator that adds a measure to the catalogue. See the module docstring for an example.
 
     Args:
-        slug: The stable name in code, JSON and the contract.
-        number: The same as a number, for older clients.
-        family: The family under which the catalogue lists the measure.
-        name: The title that people read.
-        unit: The unit of the values, unless their part has another.
-        parts: The label of each value by its key, or its label and unit. Keys of COMMON_PARTS need none.
-        formula: How the values are computed, in words.
-        source: The study or the law that the measure follows.
-        period: What the measure covers on a server.
-        accumulator: The class that counts events for the measure, if the shared records are not enough.
-        metrics: The Prometheus metrics of the measure.
-        courier_values: Returns a courier's own values by name. None if the measure cannot describe one person.
-        comparable: Whether the market's value is comparable with a courier's own. Sums over people are not.
+        slug: The stable identifier used in code, JSON and the API.
+        number: A stable numeric identifier, for older clients.
+        family: The family that the measure is listed under in the catalogue.
+        name: The display name.
+        unit: The default unit for the values. Individual parts can override it.
+        parts: Maps each value's key to its label, or to a label and unit. Keys in COMMON_PARTS can be omitted.
+        formula: A plain-language description of how the values are computed.
+        source: The study or law that the measure is based on.
+        period: The period that the measure covers on a server.
+        accumulator: A class that aggregates events for the measure, if the shared records are not enough.
+        metrics: The Prometheus metrics to export for the measure.
+        courier_values: A function that returns one courier's named values, or None if there is no per-courier view.
+        comparable: Whether a courier's value can be compared with the market's. Pass False for market totals.
 
     Raises:
-        ValueError: Another measure has the slug or the number, or another accumulator has the same class name.
+        ValueError: The slug or number is already in use, or another accumulator has the same class name.
     """
     for other in MEASURES.values():
         if slug == other.slug or number == other.number:

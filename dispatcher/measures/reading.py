@@ -14,7 +14,7 @@ from dispatcher.measures.records.records import Records
 from dispatcher.measures.records.window import Window
 from geo.units import Bools, Floats
 
-# The minimum number of people that a statistic may describe.
+# The minimum group size for a statistic about people.
 MIN_GROUP = 10
 
 Value = TypeVar("Value")
@@ -23,17 +23,17 @@ _COLUMNS: list[Column] = []
 
 
 def courier_column(read: Column) -> Column:
-    """Register a per-courier value that statistics can get as an array, with ``population[read]``."""
+    """Register a per-courier value, so that statistics can access it as an array through ``population[read]``."""
     _COLUMNS.append(read)
     return read
 
 
 class CourierSlice:
-    """The columns and total time of some couriers. A server reads a large fleet in slices, between requests.
+    """Column values and total time for a subset of couriers. Servers read large fleets in slices, between requests.
 
     Attributes:
-        values: Shape (columns, couriers).
-        time: The sum of the couriers' time.
+        values: The column values, shape (columns, couriers).
+        time: The couriers' combined online time.
     """
 
     def __init__(self, records: Records, couriers: Collection[CourierRecord]) -> None:
@@ -84,15 +84,15 @@ def _ratings(courier: CourierRecord, _records: Records) -> float:
 
 
 class Population:
-    """Couriers at one moment, each array of shape (couriers,). If the measures have a window, it replaces the week.
+    """A snapshot of all couriers, as arrays of shape (couriers,). If a window is set, "this week" means that window.
 
     Attributes:
-        online_us: Microseconds online since the first shift.
-        online_h: This week's hours online.
-        engaged_h: This week's hours from acceptance to completion.
-        earned: This week's earnings in minor units, without tips.
-        costs: The cost of this week's kilometres by the policy, in minor units.
-        is_rated: Whether the courier was online this week and has a score.
+        online_us: Time online since the courier's first shift, in microseconds.
+        online_h: Hours online this week.
+        engaged_h: Hours engaged this week, from accepting a job to completing it.
+        earned: This week's earnings in minor units, excluding tips.
+        costs: This week's driving costs at the policy's per-kilometre rates, in minor units.
+        is_rated: Whether the courier was online this week and has been rated.
     """
 
     def __init__(self, records: Records, slices: Sequence[CourierSlice]) -> None:
@@ -111,7 +111,7 @@ class Population:
         return values
 
     def was_online_an_hour(self) -> Bools:
-        """Return which couriers were online for an hour or more this week: shorter times say little about earnings."""
+        """Return a mask of couriers online for at least an hour this week. Less time gives unreliable hourly rates."""
         return np.asarray(self.online_h * HOUR_US >= HOUR_US)
 
     @staticmethod
@@ -120,9 +120,9 @@ class Population:
         return int(mask.sum()) >= MIN_GROUP
 
     def compute_hourly(self, amounts: Floats, hours: Floats) -> float | None:
-        """Return the sum of all amounts over the sum of all hours.
+        """Return the overall hourly rate: the total amount divided by the total hours, or None if there are no hours.
 
-        A server publishes this, so there it is None for fewer than ten couriers with any of these hours.
+        Because servers publish this value, on a server it is also None if fewer than ten couriers have any hours.
         """
         min_couriers = MIN_GROUP if self.records.is_weekly else 1
         if np.count_nonzero(hours > 0) < min_couriers:
@@ -131,18 +131,18 @@ class Population:
 
 
 class Reading:
-    """The input of measures and metrics at one moment. ``reading[Nudges]`` is the state of an accumulator.
+    """The input to measures and metrics at a point in time. Index it by accumulator class, as in ``reading[Nudges]``.
 
-    Create it after ``Measures.advance_to``. If ``slices`` are given, they must cover each courier once.
+    Call ``Measures.advance_to`` before creating one. Any ``slices`` passed in must cover each courier exactly once.
 
     Attributes:
-        measures: The records and accumulators. They change with later events.
-        records: The same as ``measures.records``.
-        window: The part of the measures' window that the log covers.
-        time: All couriers' time in that window, fixed at creation.
-        paced_time: The same for metrics, with revisions applied gradually.
-        population: The couriers. Its arrays are fixed at creation.
-        statistics: The result of each population statistic that has been read.
+        measures: The live records and accumulators, which keep changing as events are applied.
+        records: A shortcut for ``measures.records``.
+        window: The measures' window, clipped to the time span of the log.
+        time: Total courier time in that window, captured when the reading is created.
+        paced_time: Total courier time for metrics, with revisions applied gradually.
+        population: Per-courier arrays, captured when the reading is created.
+        statistics: A cache of the population statistics computed so far.
     """
 
     def __init__(self, measures: Measures, slices: Sequence[CourierSlice] = ()) -> None:
@@ -163,9 +163,9 @@ class Reading:
 
 
 def population_statistic(compute: Callable[[Population], Value]) -> Callable[[Reading], Value]:
-    """Compute a function of the population once for each reading, when it is first read.
+    """Decorate a population statistic so that it is computed lazily, once per reading.
 
-    The decorated function takes a Reading instead of a Population, and returns the stored result.
+    The decorated function takes a Reading instead of a Population, and returns the cached result.
     """
 
     def read(reading: Reading) -> Value:

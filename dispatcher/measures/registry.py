@@ -18,8 +18,8 @@ for module in walk_packages(catalogue.__path__, f"{catalogue.__name__}."):
 CATALOGUE: tuple[Measure, ...] = tuple(sorted(MEASURES.values(), key=lambda measure: measure.number))
 METRICS: tuple[Metric, ...] = (*MARKET_METRICS, *(metric for measure in CATALOGUE for metric in measure.metrics))
 
-# Check that each kind of event that dispatcher.core.events marks for measures has a handler, and that no handler names
-# an unknown kind. Handlers of unmarked kinds are allowed.
+# Check that every event kind that dispatcher.core.events marks for use by measures has a handler, and that no handler
+# refers to an unknown kind. Handlers for unmarked kinds are allowed.
 _accumulated_kinds = {kind for accumulator in ACCUMULATORS.values() for kind, _ in iter_handlers(accumulator)}
 _handled_kinds = (set(RECORDING) | _accumulated_kinds) - OCCASIONS
 _expected_kinds = set(get_bodies_for(Use.MEASURES)) | (_handled_kinds & set(BODIES))

@@ -21,7 +21,7 @@ from gig.v1 import events_pb2 as events_pb
 
 
 def compute_reading(events: Iterable[events_pb.Event], window: Window = WHOLE_LOG) -> Reading:
-    """Return the measures of a window. ``events`` must begin with the log's first."""
+    """Replay ``events`` and return a reading for the window. The events must start at the beginning of the log."""
     measures = Measures(window=window)
     for event in events:
         measures.apply(event)
@@ -31,7 +31,7 @@ def compute_reading(events: Iterable[events_pb.Event], window: Window = WHOLE_LO
 
 
 def serialise_window(window: Window, zone: tzinfo) -> dict[str, str]:
-    """Return the start and the end of a window in ISO 8601."""
+    """Return a window's start and end as ISO 8601 strings."""
     return {
         "start": datetime.fromtimestamp(window.start_us / SECOND, zone).isoformat(),
         "end": datetime.fromtimestamp(window.end_us / SECOND, zone).isoformat(),
@@ -39,7 +39,7 @@ def serialise_window(window: Window, zone: tzinfo) -> dict[str, str]:
 
 
 def serialise_reading(reading: Reading, measures: Iterable[Measure] = CATALOGUE) -> dict[str, Any]:
-    """Return the measures with their values, and contested decisions by week, for JSON."""
+    """Return a JSON-serialisable report of the measures, their values, and the contested decisions per week."""
     rows = [
         {
             "slug": measure.slug,
@@ -74,7 +74,7 @@ def serialise_reading(reading: Reading, measures: Iterable[Measure] = CATALOGUE)
 # --- The catalogue as Markdown, for docs/measures.md
 
 LINE_WIDTH = 100
-# More keys follow a pattern, such as the hours of the day.
+# Longer key lists are abbreviated, because they follow a pattern such as the hours of the day.
 MAX_LISTED_KEYS = 12
 UNIT_WORDS = {
     Unit.COUNT: "count",

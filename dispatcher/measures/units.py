@@ -14,12 +14,12 @@ UNKNOWN = "–"
 
 
 class Unit(StrEnum):
-    """The unit of a value, with its name in JSON, Parquet and the contract."""
+    """The unit of a measure's value. The enum values are the names used in JSON, Parquet and the API."""
 
     COUNT = "count"
-    NUMBER = "number"  # its label says what it is, such as an index
-    SHARE = "ratio"  # 1 is 100 %
-    FACTOR = "factor"  # 2 is twice as much
+    NUMBER = "number"  # a plain number, such as an index, that is explained by its label
+    SHARE = "ratio"  # 1 means 100 %
+    FACTOR = "factor"  # 2 means twice as much
     SECONDS = "s"
     MONEY = "minor units"
     MONEY_AN_HOUR = "minor units an hour"
@@ -27,18 +27,18 @@ class Unit(StrEnum):
 
 
 class Part(NamedTuple):
-    """One value of a measure. Its label is empty if the measure's name says it all."""
+    """The label and unit for one of a measure's values. The label is empty if the measure's name is enough."""
 
     label: str
     unit: Unit
 
 
-# By the key of a value: its label, or a Part if its unit is not that of the measure.
+# Maps each value's key to its label, or to a Part if its unit differs from the measure's.
 Parts = Mapping[str, str | Part]
 
-# The key of a courier's value that covers all weeks, in a measure that otherwise covers this week.
+# The key for a courier's all-time value in a measure that otherwise covers the current week.
 SINCE_THE_START = "since the start"
-# The keys that need no declaration.
+# Keys that any measure can use without declaring them.
 COMMON_PARTS: Parts = {
     "all": "",
     "count": Part("number", Unit.COUNT),
@@ -52,18 +52,18 @@ COMMON_PARTS: Parts = {
 
 
 def label_plainly(*keys: str) -> dict[str, str]:
-    """Return the labels of keys that are plain words already, such as "timed_out"."""
+    """Derive labels from self-explanatory keys, such as "timed_out", by replacing underscores with spaces."""
     return {key: key.replace("_", " ") for key in keys}
 
 
 def format_value(value: float | None, unit: str, currency: str, language: Language = ENGLISH) -> str:
-    """Format a value: "56.0%", "4 min 10 s", "$18.00/h".
+    """Format a value for display, such as "56.0%", "4 min 10 s" or "$18.00/h".
 
     Args:
-        value: The value. None becomes a dash.
-        unit: A Unit. Values of any other unit are plain numbers.
-        currency: The ISO 4217 code of amounts.
-        language: The language of the reader.
+        value: The value to format. None is shown as a dash.
+        unit: A Unit. Values with an unrecognised unit are formatted as plain numbers.
+        currency: The ISO 4217 currency code, used for amounts of money.
+        language: The reader's language.
     """
     if value is None:
         return UNKNOWN
@@ -89,7 +89,7 @@ def format_value(value: float | None, unit: str, currency: str, language: Langua
 
 
 def format_change(change: float | None, unit: str, currency: str) -> str:
-    """Format a difference of two values with its sign, in English. Shares differ by percentage points."""
+    """Format a signed difference in English. Differences between shares are shown in percentage points."""
     if change is None:
         return UNKNOWN
 

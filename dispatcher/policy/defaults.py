@@ -22,9 +22,9 @@ from gig.v1 import types_pb2 as types_pb
 
 
 def get_policy_time_zone(policy: policy_pb.Policy, rules: bytes = b"") -> ZoneInfo:
-    """Return the time zone of a policy, by default UTC. Raise InvalidField if there is no such zone.
+    """Return a policy's time zone, which defaults to UTC. Raise InvalidField if the zone is unknown.
 
-    ``rules``: the zone's rules from the log. Without them, the time zone database of this machine applies.
+    ``rules`` contains the zone's rules as recorded in the log. If it is empty, the local time zone database is used.
     """
     if rules:
         return load_logged_zone(policy.time_zone, rules)
@@ -34,7 +34,7 @@ def get_policy_time_zone(policy: policy_pb.Policy, rules: bytes = b"") -> ZoneIn
 
 
 def time_zone_after(event: events_pb.Event, before: tzinfo) -> tzinfo:
-    """Return a market's time zone after an event, for those who read its log without its state."""
+    """Return a market's time zone after an event, for log readers that do not rebuild the market's state."""
     return get_policy_time_zone(event.policy_set.policy) if event.HasField("policy_set") else before
 
 
@@ -44,7 +44,7 @@ Row = TypeVar("Row", policy_pb.VehicleCapacity, policy_pb.VehicleCost, policy_pb
 
 
 def by_vehicle(rows: Iterable[Row]) -> dict[types_pb.VehicleType.ValueType, Row]:
-    """Return the rows of a policy's table by type of vehicle. A cargo bike without a row gets the bicycle's."""
+    """Index a policy table's rows by vehicle type. Cargo bikes fall back to the bicycle row."""
     rows_by_type = {row.vehicle_type: row for row in rows}
     if types_pb.VEHICLE_TYPE_BICYCLE in rows_by_type:
         rows_by_type.setdefault(types_pb.VEHICLE_TYPE_CARGO_BIKE, rows_by_type[types_pb.VEHICLE_TYPE_BICYCLE])
@@ -53,24 +53,24 @@ def by_vehicle(rows: Iterable[Row]) -> dict[types_pb.VehicleType.ValueType, Row]
 
 # --- Queue zones
 
-# To get a kept place back, a courier has as long as they were away, and this long in addition.
+# To reclaim a saved place in a queue, a courier must return within the time they were away plus this margin.
 QUEUE_RETURN_US = 600 * SECOND
 
 
 # --- Late reports
 
-# How long before its report a step can have happened.
+# How far a step can be backdated when it is reported late.
 LATE_REPORT_US = 2 * 3600 * SECOND
 
 
 # --- Late cancellations
 
-# Default of JobPolicy.reservation_notice.
+# Default for JobPolicy.reservation_notice.
 RESERVATION_NOTICE_US = 60 * 60 * SECOND
 
 
 def reservation_notice_us(jobs: policy_pb.JobPolicy) -> int:
-    """Return from how many microseconds before its pickup the cancellation of a reserved job is late."""
+    """Return the notice, in microseconds before pickup, below which cancelling a reserved job counts as late."""
     if jobs.HasField("reservation_notice"):
         return duration_us(jobs.reservation_notice)
     return RESERVATION_NOTICE_US
@@ -78,24 +78,24 @@ def reservation_notice_us(jobs: policy_pb.JobPolicy) -> int:
 
 # --- Nobody at the door
 
-# Default of NobodyTherePolicy.
+# Default for NobodyTherePolicy.pause.
 SECOND_ATTEMPT_PAUSE_US = 10 * 60 * SECOND
 
 
 def second_attempt_pause_us(rule: policy_pb.NobodyTherePolicy) -> int:
-    """Return the microseconds between a failed stop and the second attempt."""
+    """Return the delay between a failed stop and the second attempt, in microseconds."""
     return duration_us(rule.pause) if rule.HasField("pause") else SECOND_ATTEMPT_PAUSE_US
 
 
-# --- Limits of clients
+# --- Client limits
 
 CLIENT_LIMITS = {"open_jobs": 200, "open_quotes": 300, "series": 20, "free_cancellations": 5, "trusted_jobs": 1}
-# The largest value of a limit.
+# The maximum value for a limit, which effectively disables it.
 NO_LIMIT = 1_000_000_000
 
 
 def without_client_limits(policy: policy_pb.Policy) -> policy_pb.Policy:
-    """Return a copy of a policy for replays and benchmarks, in which one client may stand for many people."""
+    """Return a copy of a policy with no client limits, for replays and benchmarks where one client represents many."""
     copy = copy_message(policy)
     copy.client_limits.CopyFrom(policy_pb.ClientLimits(**dict.fromkeys(CLIENT_LIMITS, NO_LIMIT)))
     return copy
@@ -105,13 +105,13 @@ def without_client_limits(policy: policy_pb.Policy) -> policy_pb.Policy:
 
 HOUR_S = 3_600
 DAY_S = 86_400
-# The longest time to reply to a contest under Directive (EU) 2024/2831, article 11.
+# The maximum time to respond to a contest under Directive (EU) 2024/2831, Article 11.
 REPLY_WITHIN_S = 14 * DAY_S
 _SCHEDULING_S = {"time_to_answer": 600, "confirm_before": HOUR_S, "time_to_confirm": 1200, "slack": 300}
 
 
 def fill_in(policy: policy_pb.Policy) -> None:
-    """Set required parameters that are missing, in place. A policy in force has them all."""
+    """Set any missing required parameters to their defaults. A policy that is in force always has all of them."""
     _fill_in_seconds(policy.reviews, answer_within=REPLY_WITHIN_S, claim_limit=15 * 60)
     _fill_in_seconds(policy.standing, contest_within=180 * DAY_S)
     _fill_in_seconds(policy.jobs, longest_trip=DAY_S)
@@ -140,14 +140,14 @@ def fill_in(policy: policy_pb.Policy) -> None:
 
 
 def default_scheduling() -> policy_pb.SchedulingPolicy:
-    """Return the times of a reservation that an operator makes under a policy without ``matching.scheduling``."""
+    """Return the default timings for an operator's reservation when the policy has no ``matching.scheduling``."""
     scheduling = policy_pb.SchedulingPolicy()
     _fill_in_seconds(scheduling, **_SCHEDULING_S)
     return scheduling
 
 
 def _fill_in_seconds(section: Message, **defaults_s: int) -> None:
-    """Set the named durations of a section that are absent."""
+    """Set default values for any of the named durations that are missing from a section."""
     for name, seconds in defaults_s.items():
         if not section.HasField(name):
             getattr(section, name).seconds = seconds
@@ -155,12 +155,12 @@ def _fill_in_seconds(section: Message, **defaults_s: int) -> None:
 
 # --- What clients see of their courier
 
-# Default of ClientViewPolicy.home_metres.
+# Default for ClientViewPolicy.home_metres.
 HOME_M = 250
 
 
 def home_m(policy: policy_pb.Policy) -> int:
-    """Return the radius around a courier's home in which clients see coarse positions, in metres."""
+    """Return the radius around a courier's home within which clients see only coarse positions, in metres."""
     if policy.client_view.HasField("home_metres"):
         return policy.client_view.home_metres
     return HOME_M
@@ -168,23 +168,23 @@ def home_m(policy: policy_pb.Policy) -> int:
 
 # --- Roads
 
-# Default of TravelPolicy.street_distance_metres.
+# Default for TravelPolicy.street_distance_metres.
 STREET_DISTANCE_M = 500
 
 
 def street_distance_m(travel: policy_pb.TravelPolicy) -> int:
-    """Return how far from a street a stop may be, in metres."""
+    """Return the maximum distance between a stop and the nearest street, in metres."""
     return travel.street_distance_metres or STREET_DISTANCE_M
 
 
 # --- Cash
 
-# Default of PaymentPolicy.most_cash_minor_units.
+# Default for PaymentPolicy.most_cash_minor_units.
 MAX_CASH = 100_000
 
 
 def max_cash_minor_units(policy: policy_pb.Policy) -> int:
-    """Return the most cash on delivery of one job, in minor units."""
+    """Return the maximum cash-on-delivery amount for a single job, in minor units."""
     if policy.payments.HasField("most_cash_minor_units"):
         return policy.payments.most_cash_minor_units
     return MAX_CASH
@@ -192,14 +192,11 @@ def max_cash_minor_units(policy: policy_pb.Policy) -> int:
 
 # --- Ratings
 
-# Simulated people rate at once. A window of days would only keep their ratings hidden until the run is over.
+# Simulated people rate immediately, so a multi-day window would just hide their ratings until the run is over.
 SIMULATED_RATING_WINDOW_S = 600
 
 
 def half_life_s(policy: policy_pb.RatingPolicy) -> float | None:
-    """Return the seconds after which a rating counts half, or None for no decay.
-
-    A half-life of 0 or less means no decay.
-    """
+    """Return the half-life of a rating's weight in seconds, or None if decay is disabled (a half-life of 0 or less)."""
     half_life_us = duration_us(policy.half_life)
     return half_life_us / SECOND if half_life_us > 0 else None

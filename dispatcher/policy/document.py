@@ -20,19 +20,19 @@ from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.overrides import is_amount
 from gig.v1 import policy_pb2 as policy_pb
 
-# These fields only describe a policy.
+# Descriptive fields that do not affect the market's behaviour.
 _LABELS = ("name", "market_name", "office_phone", "description", "sources")
 _CONTRACT_UNITS = re.compile(", in (hundredths of a percent|thousandths of a minor unit|minor units)")
 
 
 @dataclass(frozen=True, slots=True)
 class Parameter:
-    """A parameter of a policy.
+    """A policy parameter, prepared for display.
 
     Attributes:
-        path: Its path within the policy.
-        value: Its value, formatted for people.
-        meaning: The comment on its field in the contract.
+        path: The dotted path within the policy.
+        value: The value in human-readable form.
+        meaning: The field's comment in the protobuf schema.
     """
 
     path: str
@@ -41,7 +41,7 @@ class Parameter:
 
 
 def list_parameters(policy: policy_pb.Policy, *, with_labels: bool = False) -> list[Parameter]:
-    """Return the parameters that are set, in the order of the contract. Labels are name, description and the like."""
+    """Return the parameters that are set, in schema order. ``with_labels`` adds descriptive fields such as the name."""
     return [
         parameter
         for parameter in _walk_parameters(policy, "", policy)
@@ -52,7 +52,7 @@ def list_parameters(policy: policy_pb.Policy, *, with_labels: bool = False) -> l
 def diff_policies(
     before: policy_pb.Policy, after: policy_pb.Policy, *, with_labels: bool = False
 ) -> list[tuple[str, str, str, str]]:
-    """Return the parameters that differ: path, old value, new value, meaning. Values that are not set are empty."""
+    """Return (path, old value, new value, meaning) for each parameter that differs. Unset values are empty strings."""
     old = {parameter.path: parameter for parameter in list_parameters(before, with_labels=with_labels)}
     new = {parameter.path: parameter for parameter in list_parameters(after, with_labels=with_labels)}
 
@@ -66,12 +66,12 @@ def diff_policies(
 
 
 def summarize_meaning(meaning: str) -> str:
-    """Return the first sentence of a meaning. Drop units such as "in minor units": formatted values have their own."""
+    """Return the first sentence of a parameter's description, without units, since formatted values include them."""
     return _CONTRACT_UNITS.sub("", meaning.partition(". ")[0]).removesuffix(".") + "."
 
 
 def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, None, str, list[str]]]:
-    """Yield the summary of each parameter, for ``make messages``, as an extractor of Babel does."""
+    """Yield each parameter's summary for translation. This is a Babel extractor, used by ``make messages``."""
     fields = [field for field in policy_pb.Policy.DESCRIPTOR.fields if field.name not in _LABELS]
     return ((0, None, summarize_meaning(meaning), []) for field in fields for meaning in _list_meanings(field, ""))
 
@@ -111,7 +111,7 @@ def _walk_parameters(
 
 
 def _format_scalar(field: Any, value: Any, currency: str) -> str:
-    """Format a value for people: amounts with their currency, shares in percent, choices in plain words."""
+    """Format a value for display: amounts with their currency, shares as percentages and enums as plain words."""
     if field.enum_type is not None:
         name = str(field.enum_type.values_by_number[value].name)
         return name.removeprefix(get_enum_prefix(field.enum_type)).replace("_", " ").lower()

@@ -29,9 +29,9 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
 DEFAULT = "plain"
-# The names of presets that only serve a benchmark begin with one of these.
+# Name prefixes for benchmark-only presets.
 BENCHMARKS = ("cargo", "mdrp")
-# The fields that identify a row of a list. Other lists can have equal rows.
+# The fields that uniquely identify a row in each list. Lists that are not included here may contain duplicates.
 ROW_KEYS = {
     "fares": ("kind", "name"),
     "fares.zone_prices": ("from_zone", "to_zone"),
@@ -48,7 +48,7 @@ ROW_KEYS = {
     "ratings.exclusions.tags": ("tag",),
 }
 _HOUR = "([01][0-9]|2[0-3]):[0-5][0-9]"
-# What a floor can count, by how it is settled.
+# The types of work that a floor can count, keyed by settlement period.
 _COUNTED = {
     policy_pb.SETTLED_BY_JOB: [policy_pb.COUNTED_WORK_ENGAGED, policy_pb.COUNTED_WORK_TRIP],
     policy_pb.SETTLED_BY_SHIFT: [policy_pb.COUNTED_WORK_ONLINE, policy_pb.COUNTED_WORK_PLANNED],
@@ -62,18 +62,18 @@ _COUNTED = {
 
 @cache
 def preset_names() -> tuple[str, ...]:
-    """Return the names of the included policies."""
+    """Return the names of the built-in presets."""
     files = resources.files("dispatcher.policy").joinpath("presets").iterdir()
     return tuple(sorted(file.name.removesuffix(".toml") for file in files if file.name.endswith(".toml")))
 
 
 def operator_presets() -> list[str]:
-    """Return the names of the presets for real markets: all but those that only serve a benchmark."""
+    """Return the names of the presets intended for real markets, excluding benchmark-only ones."""
     return [name for name in preset_names() if not name.startswith(BENCHMARKS)]
 
 
 def preset(name: str) -> policy_pb.Policy:
-    """Return an included policy. Raise PolicyError if there is none of this name."""
+    """Return a copy of a built-in preset. Raise PolicyError if the name is unknown."""
     if name not in preset_names():
         raise PolicyError(
             f"there is no preset {shorten_for_error(name)!r}. The presets are {', '.join(operator_presets())}"
@@ -82,10 +82,10 @@ def preset(name: str) -> policy_pb.Policy:
 
 
 def load(name_or_path: str) -> policy_pb.Policy:
-    """Return a preset by its name, or the policy of a TOML file.
+    """Load a policy from a preset name or the path to a TOML file.
 
     Raises:
-        PolicyError: The file cannot be read, or is invalid. The error lists each invalid field.
+        PolicyError: The file is unreadable or invalid. The error lists every invalid field.
     """
     if name_or_path in preset_names():
         return copy_message(_load_preset(name_or_path))
@@ -108,30 +108,30 @@ def _load_preset(name: str) -> policy_pb.Policy:
 
 
 def parse(text: str, origin: str) -> policy_pb.Policy:
-    """Return the policy of a TOML text. Keys are the names of the message's fields; durations are texts like "2s".
+    """Parse a policy from TOML. Keys are the protobuf field names, and durations are strings such as "2s".
 
     Args:
-        text: The TOML. ``extends = "plain"`` starts from a preset, and ``remove = ["surge"]`` leaves out parts of it:
-            see the module ``overrides``. ``statute = "prop22"`` or ``"prop22/Oakland"`` copies the floors of a law.
-            ``new_rates = [{floor = 0, ...}]`` adds rows to the rates of floors.
-        origin: The file or name, for errors.
+        text: The TOML source. ``extends = "plain"`` inherits from a preset, and ``remove = ["surge"]`` drops inherited
+            parameters (see the ``overrides`` module). ``statute = "prop22"`` or ``"prop22/Oakland"`` imports a law's
+            pay floors, and ``new_rates = [{floor = 0, ...}]`` appends rates to a floor.
+        origin: The file or preset name to use in error messages.
 
     Raises:
-        PolicyError: The text is invalid. The error lists each invalid field.
+        PolicyError: The policy is invalid. The error lists every invalid field.
     """
     return _build_policy({}, _parse_toml(text, origin), origin)
 
 
 def apply_changes(policy: policy_pb.Policy, changes: str | Tables, origin: str = "changes") -> policy_pb.Policy:
-    """Return a copy of a policy with some changes.
+    """Return a copy of a policy with the given changes applied.
 
     Args:
-        policy: The policy. Changes with ``extends`` ignore it and start from that preset, as in ``parse``.
-        changes: A TOML text or its tables, which name only parameters that change.
-        origin: The file or name, for errors.
+        policy: The policy to start from. It is ignored if the changes use ``extends`` to start from a preset.
+        changes: TOML source or parsed tables, containing only the parameters to change.
+        origin: The file or preset name to use in error messages.
 
     Raises:
-        PolicyError: The changes or their result are invalid.
+        PolicyError: The changes are invalid, or they result in an invalid policy.
     """
     current_tables = json_format.MessageToDict(policy, preserving_proto_field_name=True)
     if isinstance(changes, str):
@@ -140,16 +140,16 @@ def apply_changes(policy: policy_pb.Policy, changes: str | Tables, origin: str =
 
 
 def _parse_toml(text: str, origin: str) -> Tables:
-    """Return the tables of a TOML text. Raise PolicyError."""
+    """Parse TOML source, raising PolicyError if it is malformed."""
     try:
         return tomllib.loads(text)
-    # ValueError: invalid TOML, or a number with too many digits for Python.
+    # ValueError covers both invalid TOML and integers that exceed Python's digit limit.
     except (ValueError, RecursionError) as error:
         raise PolicyError(f"{origin}: {error}") from error
 
 
 def _build_policy(current_tables: Tables, changes: Tables, origin: str) -> policy_pb.Policy:
-    """Return the policy of a file's tables. Raise PolicyError."""
+    """Apply a file's tables to ``current_tables`` and return the resulting policy. Raise PolicyError if invalid."""
     changes = dict(changes)
     new_rates = changes.pop("new_rates", [])
     tables = _add_rates(_resolve_tables(current_tables, changes, origin), new_rates, origin)
@@ -175,7 +175,7 @@ def _build_policy(current_tables: Tables, changes: Tables, origin: str) -> polic
 
 
 def _add_rates(tables: Tables, new_rates: object, origin: str) -> Tables:
-    """Return the tables with each new row after the rates of the floor that it names. Raise PolicyError."""
+    """Return the tables with each new rate appended to the floor it specifies. Raise PolicyError for invalid rows."""
     if not isinstance(new_rates, list) or not all(isinstance(row, dict) for row in new_rates):
         raise PolicyError.from_violations(origin, [("new_rates", "must be a list of tables")])
 
@@ -186,7 +186,7 @@ def _add_rates(tables: Tables, new_rates: object, origin: str) -> Tables:
         violations = list(find_json_violations(rate, get_descriptor(policy_pb.FloorRate)))
         if type(index) is not int or not 0 <= index < len(floors):
             violations.append(("floor", f"must be the index of a floor, from 0. The policy has {len(floors)}"))
-        if not violations and not rate.get("first_day"):  # every dated row would replace this one
+        if not violations and not rate.get("first_day"):  # an undated row would be overridden by every dated one
             violations.append(("first_day", "is required"))
         if violations:
             raise PolicyError.from_violations(
@@ -206,7 +206,7 @@ def _value_at(tables: Tables, path: str) -> Any:
 
 
 def _resolve_tables(current_tables: Tables, changes: Tables, origin: str) -> Tables:
-    """Return a file's TOML tables, applied to those of the preset that it extends, or else to ``current_tables``."""
+    """Apply a file's tables on top of the preset it extends, or on top of ``current_tables`` if there is none."""
     changes = dict(changes)
     base = changes.pop("extends", None)
     if base not in (None, *preset_names()):
@@ -221,7 +221,7 @@ def _resolve_tables(current_tables: Tables, changes: Tables, origin: str) -> Tab
     if "statute" not in changes:
         return apply_overrides(inherited, changes, origin)
 
-    # The file's floors come on top of those of the law.
+    # The file's own floors are added to the statutory ones.
     currency = changes.get("currency_code", inherited.get("currency_code"))
     law = _get_statute_tables(str(changes.pop("statute")), currency, origin)
     tables = apply_overrides(inherited | {"floors": [], "pay_period": law["pay_period"]}, changes, origin)
@@ -229,7 +229,7 @@ def _resolve_tables(current_tables: Tables, changes: Tables, origin: str) -> Tab
 
 
 def _get_statute_tables(statute_name: str, currency: object, origin: str) -> Tables:
-    """Return the tables of a law in the policy's currency. Raise PolicyError if there is no such law."""
+    """Return a statute's policy tables. Raise PolicyError if it is unknown or uses a different currency."""
     laws = {}
     for name, law in statutes().items():
         if law.currency_code == currency:
@@ -250,7 +250,7 @@ def _read_preset(name: str) -> str:
 
 
 def validate_policy(policy: policy_pb.Policy, origin: str = "policy") -> policy_pb.Policy:
-    """Fill in the defaults of a policy, in place, and return it. Raise PolicyError, which lists each invalid field."""
+    """Fill in a policy's defaults, validate it and return it. Raise PolicyError listing every invalid field."""
     fill_in(policy)
 
     violations = find_message_violations(policy)
@@ -264,7 +264,7 @@ def validate_policy(policy: policy_pb.Policy, origin: str = "policy") -> policy_
 def check_servable(
     policy: policy_pb.Policy, origin: str = "policy", matchers: Collection[str] = ()
 ) -> policy_pb.Policy:
-    """Return a policy that a server with these ``matchers`` may put in force. Raise PolicyError for any other."""
+    """Return the policy if a server with these ``matchers`` can run it, or raise PolicyError."""
     if policy.matching.matcher and policy.matching.matcher not in matchers:
         allowed = ", ".join(matchers) or "none"
         problem = f"is not among the server's matchers ({allowed}). Start the server with --matchers MODULE:FUNCTION"
@@ -280,7 +280,7 @@ def check_servable(
 
 
 def _find_inconsistencies(policy: policy_pb.Policy) -> Iterator[Violation]:
-    """Yield fields that are valid on their own, but not together."""
+    """Yield violations for fields that are valid individually but inconsistent with each other."""
     for check in (
         _time_zone_violations,
         find_repeated_rows,
@@ -306,7 +306,7 @@ def _time_zone_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
 
 
 def find_repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
-    """Yield each row that has the key of an earlier row of its list."""
+    """Yield a violation for each row whose key duplicates an earlier row in the same list."""
     for name, key in ROW_KEYS.items():
         for path, rows in _find_lists(policy, name):
             seen = set()
@@ -317,7 +317,7 @@ def find_repeated_rows(policy: policy_pb.Policy) -> Iterator[Violation]:
 
 
 def _find_lists(policy: policy_pb.Policy, name: str) -> list[tuple[str, Any]]:
-    """Return the path and the rows of each list with this name. A list within a row occurs once for each row."""
+    """Return (path, rows) for each list with this name. Nested lists appear once per parent row."""
     outer, _, inner = name.rpartition(".")
     if outer not in ROW_KEYS:
         return [(name, attrgetter(name)(policy))]
@@ -448,7 +448,7 @@ def _tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
 
 
 def find_tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
-    """Yield what is wrong with the hours and days of fares and pays, which must give each time exactly one tariff."""
+    """Yield violations in the hours and days of fare and pay tariffs. Exactly one tariff must apply at any time."""
     for name, tariffs in ("fares", policy.fares), ("pays", policy.pays):
         for index, tariff in enumerate(tariffs):
             untimed = [row for row, other in enumerate(tariffs) if other.kind == tariff.kind and not is_timed(other)]

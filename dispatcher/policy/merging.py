@@ -29,39 +29,39 @@ _TRAVEL_MODELS = frozenset(field.name for field in TravelPolicy.DESCRIPTOR.oneof
 
 
 def find_undone_changes(base: Policy, ours: Policy, theirs: Policy) -> list[tuple[str, str, str, str]]:
-    """Return their changes that our policy lacks: path, their value, our value, meaning."""
+    """Return (path, their value, our value, meaning) for each of their changes that is missing from our policy."""
     return diff_policies(merge_policies(base, theirs, ours), ours, with_labels=True)
 
 
 def find_base(history: Sequence[PolicyPublication], file_id: str) -> int:
-    """Return the index of the last publication from a file's path, or else that of the market's first policy."""
+    """Return the index of the latest publication from a file's path, falling back to the market's first policy."""
     return max((index for index, entry in enumerate(history) if entry.file_id == file_id), default=0)
 
 
 def find_conflicts(
     history: Sequence[PolicyPublication], file_id: str, merged: Policy, latest: Policy, *, has_gaps: bool
 ) -> list[tuple[str, str, str, str]]:
-    """Return where a merged file may overwrite a value that its author has not seen: path, that value, ours, meaning.
+    """Return (path, their value, our value, meaning) wherever a merge may overwrite a value the author has not seen.
 
-    Files are moved, copied and restored, so a path only suggests the base. A change is safe only if it conflicts with
-    none of the publications from which the file may have been edited.
+    Files get moved, copied and restored, so the path is only a hint as to the base. A change is safe only if it does
+    not conflict with any publication that the file could have been based on.
 
     Args:
         history: The market's publications, oldest first.
-        file_id: Identifies the file's path.
-        merged: The result of ``merge_policies`` for the file, with the base from ``find_base``.
-        latest: The announced policy, or else the one in force.
+        file_id: An identifier for the file's path.
+        merged: The result of ``merge_policies`` for the file, using the base from ``find_base``.
+        latest: The announced policy if there is one, otherwise the policy in force.
         has_gaps: Whether publications are missing from the history.
     """
     start = find_base(history, file_id)
     if has_gaps and not start:
         return diff_policies(latest, merged, with_labels=True)
 
-    # The file may have been published from another path since. If its path is new, even without any path.
+    # The file may since have been published from another path or, if its path is new, without a path at all.
     bases = [entry.policy for entry in history[start:] if entry.file_id or not start]
     rows = [row for base in bases for row in find_undone_changes(base, merged, latest)]
 
-    # An old copy that is restored to the same path brings back values that others have replaced.
+    # Restoring an old copy to the same path would bring back values that others have since replaced.
     for before, after in pairwise(history):
         if after.file_id != file_id:
             reverted = merge_policies(after.policy, before.policy, latest)
@@ -70,13 +70,13 @@ def find_conflicts(
 
 
 def merge_policies(base: Policy, ours: Policy, theirs: Policy) -> Policy:
-    """Return a policy with the changes of both edits. If both have changed a parameter, it has our value."""
+    """Return a policy that combines both edits. If both changed the same parameter, our value wins."""
     tables = _merge(_read_policy(base), _read_policy(ours), _read_policy(theirs), "")
     return json_format.ParseDict(tables, Policy())
 
 
 def _read_policy(policy: Policy) -> Tables:
-    """Return the tables of a policy with this release's defaults, and without its version."""
+    """Convert a policy to tables, filling in the current release's defaults and dropping the version."""
     filled = copy_message(policy)
     fill_in(filled)
     filled.ClearField("version")
@@ -84,7 +84,7 @@ def _read_policy(policy: Policy) -> Tables:
 
 
 def _to_tables(message: Message) -> Tables:
-    """Return a message as a policy file has it. Unlike in JSON, amounts are numbers."""
+    """Convert a message to its policy file representation. Unlike in protobuf JSON, amounts are numbers."""
     tables = json_format.MessageToDict(message, preserving_proto_field_name=True)
     for field, value in message.ListFields():
         if is_amount(field):
@@ -95,7 +95,7 @@ def _to_tables(message: Message) -> Tables:
 
 
 def _merge(base: Any, ours: Any, theirs: Any, path: str) -> Any:
-    """Return the merged value at a path. None stands for a value that is not set."""
+    """Return the merged value at a path. None represents an unset value."""
     if ours == base:
         return theirs
     if theirs == base or ours is None or theirs is None:
@@ -104,7 +104,7 @@ def _merge(base: Any, ours: Any, theirs: Any, path: str) -> Any:
     if isinstance(ours, dict):
         paths = {name: f"{path}.{name}".removeprefix(".") for name in ours | theirs}
         merged = _merge_entries(base or {}, ours, theirs, paths)
-        if path == "travel" and len(_TRAVEL_MODELS & merged.keys()) > 1:  # a policy has only one model
+        if path == "travel" and len(_TRAVEL_MODELS & merged.keys()) > 1:  # only one travel model is allowed
             return {name: value for name, value in merged.items() if name in ours or name not in _TRAVEL_MODELS}
         return merged
     if path not in ROW_KEYS:
@@ -118,9 +118,9 @@ def _merge(base: Any, ours: Any, theirs: Any, path: str) -> Any:
 
 
 def _merge_order(base: list[Any], ours: list[Any], theirs: list[Any]) -> list[Any]:
-    """Return the keys of both sides' rows, in the order of the side that has moved rows.
+    """Return the row keys from both sides, in our order if we reordered any rows, and otherwise in theirs.
 
-    The first row that fits a job counts, so a row that only the other side has stays before its successor.
+    The first row that matches a job wins, so a row found only on the other side is kept ahead of its successor.
     """
     has_moved = [key for key in ours if key in base] != [key for key in base if key in ours]
     keys, others = (list(ours), theirs) if has_moved else (list(theirs), ours)
@@ -143,7 +143,7 @@ def _merge_entries(base: Tables, ours: Tables, theirs: Tables, paths: dict[Any, 
 
 
 def write_changes(text: str, old: Policy, new: Policy) -> str:
-    """Return the text of a policy file with the changes from ``old`` to ``new``. Its comments and its layout stay."""
+    """Apply the changes from ``old`` to ``new`` to a policy file's text, preserving its comments and layout."""
     document = tomlkit.parse(text)
     if removed_paths := _write_table(document, _read_policy(old), _read_policy(new)):
         document["remove"] = list(dict.fromkeys([*document.get("remove", ()), *removed_paths]))
@@ -151,7 +151,7 @@ def write_changes(text: str, old: Policy, new: Policy) -> str:
 
 
 def _write_table(table: Any, old: Tables, new: Tables) -> list[str]:
-    """Change a table of a file, in place. Return the paths that it must no longer inherit."""
+    """Update a TOML table in place, and return the paths that it must no longer inherit."""
     removed_paths = []
     for name in old | new:
         value = new.get(name)
@@ -166,14 +166,14 @@ def _write_table(table: Any, old: Tables, new: Tables) -> list[str]:
             removed_paths += [f"{name}.{path}" for path in _write_table(table[name], old[name], value)]
         elif isinstance(value, list) and isinstance(value[0], dict) and len(table.get(name, ())) == len(value):
             for row, old_row, new_row in zip(table[name], old[name], value, strict=False):
-                _write_table(row, old_row, new_row)  # rows inherit nothing
+                _write_table(row, old_row, new_row)  # rows do not inherit, so removed paths can be ignored
         else:
             table[name] = _to_item(value)
     return removed_paths
 
 
 def _to_item(value: Any) -> Any:
-    """Return a value in the inline form of TOML, which is valid at any depth."""
+    """Convert a value to inline TOML, which is valid at any nesting depth."""
     if isinstance(value, dict):
         table = tomlkit.inline_table()
         table.update({name: _to_item(entry) for name, entry in value.items()})

@@ -20,17 +20,17 @@ POLICY = get_descriptor(policy_pb.Policy)
 
 
 def is_amount(field: FieldDescriptor) -> bool:
-    """Return whether a parameter is in the policy's currency. All amounts are int64, and nothing else is."""
+    """Return whether a parameter is an amount of money. Amounts are the only int64 parameters in a policy."""
     return bool(field.type == FieldDescriptor.TYPE_INT64 and field.containing_type.full_name not in AS_STRINGS)
 
 
 def apply_overrides(inherited: Tables, overrides: Tables, origin: str) -> Tables:
-    """Return the inherited tables without the paths in ``overrides["remove"]``, and with the other overrides.
+    """Remove the paths in ``overrides["remove"]`` from the inherited tables, then apply the remaining overrides.
 
-    Tables are merged. Lists and single values are replaced, and so is a choice such as the travel model.
+    Tables are merged, while lists and scalars are replaced. Setting a oneof, such as the travel model, replaces it too.
 
     Raises:
-        PolicyError: A name is unknown, a value has the wrong type, or amounts would be inherited in another currency.
+        PolicyError: A name is unknown, a value has the wrong type, or the currency changes but amounts are inherited.
     """
     changes = dict(overrides)
     removed_paths = changes.pop("remove", [])
@@ -54,7 +54,7 @@ def apply_overrides(inherited: Tables, overrides: Tables, origin: str) -> Tables
 
 
 def _table_type(field: FieldDescriptor) -> Descriptor | None:
-    """Return the type of a table, or of the rows of a list; None for single values, times and durations."""
+    """Return the message type of a table or a list's rows, or None for scalars, timestamps and durations."""
     kind: Descriptor | None = field.message_type
     return None if kind is None or kind.full_name in AS_STRINGS else kind
 
@@ -80,7 +80,7 @@ def _merge(inherited: Tables, changes: Tables, kind: Descriptor) -> Tables:
 
 
 def _find_inherited_amounts(merged: Tables, changes: Tables, kind: Descriptor, prefix: str = "") -> Iterator[str]:
-    """Yield the path of each amount that ``changes`` does not state. Zero is the same in every currency."""
+    """Yield the path of each amount that ``changes`` does not set, skipping zeros, which suit any currency."""
     stated = _by_field(changes, kind)
     for field, value in _by_field(merged, kind).items():
         path = prefix + field.name
@@ -117,7 +117,7 @@ def _removal_violations(paths: object) -> Iterator[Violation]:
 
 
 def _remove_path(tables: Tables, path: list[str]) -> Tables:
-    """Return the tables without the value at a path. They need not have one."""
+    """Return a copy of the tables with the value at a path removed, if it exists."""
     name, *rest = path
     if rest and tables.get(name) is not None:
         return tables | {name: _remove_path(tables[name], rest)}

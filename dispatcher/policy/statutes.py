@@ -12,24 +12,24 @@ from typing import Any
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Statute:
-    """A law on minimum pay. The comments in ``statutes.toml`` describe the fields."""
+    """A minimum pay law. See the comments in ``statutes.toml`` for a description of the fields."""
 
     currency_code: str
     floors: Sequence[dict[str, Any]] = ()
     pay_period: dict[str, str] | None = None
 
     def cities_with_rates(self) -> list[str]:
-        """Return the cities that have rates of their own."""
+        """Return the cities that have their own rates."""
         return sorted({rate["place"] for floor in self.floors for rate in floor["rates"] if "place" in rate})
 
     def tables(self, city: str = "") -> dict[str, Any]:
-        """Return the parameters that the law gives a policy, with the rates of a city."""
+        """Return the law as policy tables, using the rates for ``city`` if one is given."""
         floors = [floor | {"rates": _select_rates(city, floor["rates"])} for floor in self.floors]
         return {"currency_code": self.currency_code, "floors": floors, "pay_period": self.pay_period}
 
 
 def _select_rates(city: str, rates: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Return the rates of a city and of its state, without the state's hourly rates from the city's first day on."""
+    """Return a city's rates plus the state's, omitting state hourly rates that start once the city has its own."""
     city_rates = [rate for rate in rates if rate.get("place") == city]
     state_rates = [rate for rate in rates if "place" not in rate]
     if not city_rates:
@@ -44,6 +44,6 @@ def _select_rates(city: str, rates: list[dict[str, Any]]) -> list[dict[str, Any]
 
 @cache
 def statutes() -> dict[str, Statute]:
-    """Return the laws by name."""
+    """Return all known statutes, keyed by name."""
     tables = tomllib.loads(Path(__file__).with_suffix(".toml").read_text("utf-8-sig"))
     return {name: Statute(**table) for name, table in tables.items()}

@@ -18,7 +18,7 @@ HELD = (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP)
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Who is at fault, and why. A courier who ``came_no_nearer`` to the pickup is not paid."""
+    """Who is at fault, and why. If ``came_no_nearer`` is set, the courier did not approach the pickup and is unpaid."""
 
     fault: job_pb.Fault.ValueType
     why: Reason
@@ -70,7 +70,7 @@ def judge_client_cancellation(
 
 
 def is_pickup_late(job: job_pb.Job, delay_us: int, policy: policy_pb.JobPolicy, now_us: int) -> bool:
-    """Return whether the courier is, or is expected to be, more than the tolerance behind the announced time."""
+    """Return whether the actual or expected pickup is later than announced by more than the policy's tolerance."""
     return _judge_late_courier(job, None, policy, now_us, None, delay_us) is not None
 
 
@@ -96,7 +96,7 @@ def _judge_late_courier(
 
     The arrival time, or ``now_us`` if the courier is still on the way, is compared with the announced pickup time. If
     none was announced, the ETA ``expected_us`` is used instead. Bookings are also checked against ``booked_us``, so the
-    courier can count as late as soon as a late pickup is announced. So can one whose live ETA is ``delay_us`` behind.
+    courier can count as late as soon as a late pickup is announced. The live ETA delay, ``delay_us``, also counts.
     """
     has_arrived = job.stops[0].HasField("arrive_time")
     if job.HasField("announced_pickup_time"):
@@ -145,7 +145,7 @@ def find_cancellation_row(
 def find_terms(
     rows: Iterable[policy_pb.CancellationRow], job: job_pb.Job, by: job_pb.Actor.ValueType, finding: Finding
 ) -> policy_pb.CancellationRow | None:
-    """Return the row that applies to a finding, without the courier's pay if they came no nearer."""
+    """Return the cancellation row for a finding, omitting the courier's pay if they did not approach the pickup."""
     row = find_cancellation_row(rows, job, by, finding.fault)
     if row is not None and finding.came_no_nearer:
         return policy_pb.CancellationRow(fee_minor_units=row.fee_minor_units)

@@ -98,7 +98,7 @@ def _validate_amounts(result: object) -> tuple[int, int]:
 
 
 def validate_amount(name: str, amount: object) -> int:
-    """Return a plugin's amount. Raises TypeError or ValueError unless it is an integer within the price limit."""
+    """Return a plugin's amount, raising TypeError or ValueError unless it is an integer within the price limit."""
     if isinstance(amount, bool) or not isinstance(amount, Integral):
         raise TypeError(f"the {name} is {amount!r}: return an integer in minor units, such as 1250 for $12.50")
     if not 0 <= int(amount) <= MAX_JOB_AMOUNT:

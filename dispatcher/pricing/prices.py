@@ -396,7 +396,7 @@ def add_detour(price: types_pb.Price, rates: Rates, metres: int, seconds: int) -
 
 
 def remove_detour(job: job_pb.Job) -> None:
-    """Remove the moved-pickup detour lines from a job's fare and pay, in place."""
+    """Remove the moved-pickup detour lines from a job's fare and pay."""
     if job.HasField("surge"):
         job.surge.base_fare_minor_units -= sum_detour(job.fare)
         job.surge.base_pay_minor_units -= sum_detour(job.pay)
@@ -421,7 +421,7 @@ def set_final_fare(
     code: types_pb.ReasonCode.ValueType = types_pb.REASON_CODE_METER,
     kind: types_pb.PriceLineKind.ValueType = METER,
 ) -> None:
-    """Replace a ride's estimate, or any earlier final fare, with the final fare, in place.
+    """Replace a ride's estimate, or any earlier final fare, with the final fare.
 
     The difference is passed on to the driver at the estimate's pay-to-fare ratio, capped at 100 %.
 
@@ -445,16 +445,16 @@ def set_final_fare(
 
 
 def set_agreed_fare(job: job_pb.Job, fare: int) -> None:
-    """Replace a new job's fare with an agreed one, in minor units, in place.
+    """Replace a new job's fare with an agreed fare, given in minor units.
 
-    Unlike a taximeter reading, it is part of the trip's price, so it is prorated and carried over when the job changes.
+    Unlike a taximeter fare, this is part of the trip price, so it is prorated and carried over when the job changes.
     """
     set_final_fare(job, fare, types_pb.REASON_CODE_CORRECTED_FARE, AGREED)
     job.has_agreed_fare = True
 
 
 def remove_lines(price: types_pb.Price, kind: types_pb.PriceLineKind.ValueType) -> None:
-    """Remove all lines of the given kind from a price and update its total, in place."""
+    """Remove all lines of the given kind from a price and update its total."""
     for index in reversed(range(len(price.lines))):
         if price.lines[index].kind == kind:
             price.total.minor_units -= price.lines.pop(index).minor_units

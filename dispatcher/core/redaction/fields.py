@@ -28,7 +28,7 @@ from gig.v1 import types_pb2 as types_pb
 
 
 class RemovedBy(Flag):
-    """What removes a field: the erasure of a person, or the retention of old events."""
+    """The process that removes a field: erasing a person, or applying the retention policy to old events."""
 
     ERASURE = auto()
     RETENTION = auto()
@@ -41,12 +41,12 @@ BOTH = ERASURE | RETENTION
 
 @dataclass(frozen=True, slots=True)
 class _Fields:
-    """A group of personal fields in one message type, all by the same author.
+    """A group of personal data fields that share a message type and an author.
 
     Attributes:
-        paths: The paths of the fields.
-        wrote: Returns whether the erased person wrote them.
-        rewritten: Whether they get another value instead of none, in records.py or in old_positions.py of the log.
+        paths: The field paths.
+        wrote: A predicate that checks whether the erased person wrote these fields.
+        rewritten: Whether they are overwritten rather than cleared, by records.py or log/privacy/old_positions.py.
     """
 
     paths: tuple[str, ...]
@@ -78,7 +78,7 @@ def _is_courier(body: Any, erased: Erased) -> bool:
 
 
 def _has_answered(change: job_pb.JobChange, erased: Erased) -> bool:
-    # Keep the reason of a withdrawn change: the market writes it, and would write it again when it replays the log.
+    # Keep the reason for a withdrawn change: the market generates it, and would regenerate it on log replay.
     return change.state != job_pb.JOB_CHANGE_STATE_WITHDRAWN and _is_courier(change, erased)
 
 
@@ -108,7 +108,7 @@ def _is_subject(review: transparency_pb.Review, erased: Erased) -> bool:
     return bool(review.subject_id == erased.person_id)
 
 
-# What a client writes about the stops of a job, and in the JobSpec of a series.
+# Client-written fields in a job's stops and in the JobSpec of a series.
 _STOP_PATHS = ("stops.place.label", "stops.details")
 _SPEC_PATHS = (
     "spec.pickup.label",
@@ -117,16 +117,16 @@ _SPEC_PATHS = (
     "spec.content",
     "spec.stops.details",
 )
-# Leaves of the tree omit these fields. Add only fields that are new to the contract: an older one would change existing
-# leaves, and with them the checkpoints and receipts that people hold.
+# Merkle tree leaves omit these fields. Only add fields that are new to the schema: adding an older one would change
+# existing leaves and invalidate the checkpoints and receipts already issued.
 PERSONAL_FIELDS: dict[type[Any], tuple[_Fields, ...]] = {
     events_pb.Event: (
         _Fields(("request",), ERASURE, rewritten=True),
-        # Their checksums and lengths reveal the true positions.
+        # The checksums and lengths of road legs would reveal the exact positions.
         _Fields(("road_legs",), RETENTION),
     ),
     events_pb.ErasurePostponed: (_Fields(("request",), ERASURE, rewritten=True),),
-    # During an erasure, it holds the pseudonym while other events still hold the id.
+    # While an erasure is in progress, this event contains the pseudonym but other events still contain the ID.
     events_pb.DataAccessed: (_Fields(("subject_ids",), ERASURE, rewritten=True),),
     types_pb.Position: (_Fields(("latitude", "longitude"), RETENTION, rewritten=True),),
     events_pb.CourierOnline: (_Fields(("latitude_e7", "longitude_e7"), RETENTION, rewritten=True),),
@@ -182,15 +182,15 @@ def _iter_fields(removed_by: RemovedBy) -> Iterator[tuple[FieldDescriptor, _Fiel
                 yield from ((resolve_path(message.DESCRIPTOR, path)[-1], group) for path in group.paths)
 
 
-# The fields that leaves omit, and those that old records lose, wherever their message occurs.
+# Fields omitted from Merkle tree leaves, and fields cleared from old records, wherever their message is nested.
 UNSEALED = frozenset(field for field, _ in _iter_fields(BOTH))
 CLEARED_WHEN_OLD = frozenset(field for field, group in _iter_fields(RETENTION) if not group.rewritten)
 
 
 def _iter_fields_at(message: Descriptor, path: str) -> Iterator[str]:
-    """Yield the text field at the end of a path as Message.field; for the label of a place as Message.field.label.
+    """Yield the name of the text field at a path, as Message.field or, for a place's label, Message.field.label.
 
-    If the path leads to a message, yield all text fields that it contains.
+    If the path ends at a message, yield all the text fields nested in it.
     """
     *parents, field_name = path.split(".")
     holder = message.name
@@ -207,7 +207,7 @@ def _iter_fields_at(message: Descriptor, path: str) -> Iterator[str]:
 
 
 def _iter_text_fields(record: Descriptor) -> Iterator[str]:
-    """Yield every field below a type of record with texts that people write, as ``_iter_fields_at`` names it."""
+    """Yield every free-text field nested in a message type, named as in ``_iter_fields_at``."""
     for field in walk_fields(record):
         message = field.containing_type
         if field.message_type is types_pb.Place.DESCRIPTOR:
@@ -236,12 +236,12 @@ require_exhaustive(
         # Only in responses.
         "JobCourier.display_name",
         "JobCourier.phone",
-        # Sentences of the market.
+        # Generated by the market.
         "JobExpired.reason",
         "QueueLeft.reason",
         "SeriesContinued.reason",
         "MissedPickup.reason",
-        # Reasons that operators and reviewers give for decisions about others stay with the decision.
+        # Reasons that operators and reviewers give for decisions about other people are kept with the decision.
         "EmergencyCap.reason",
         "IntakePause.reason",
         "PairBlocked.reason",
@@ -257,7 +257,7 @@ require_exhaustive(
 
 
 def remove_texts(record: Message, erased: Erased) -> None:
-    """Remove what the person wrote: labels of places, contents of jobs, comments, tags, reasons, statements."""
+    """Clear the text that the person wrote: place labels, job contents, comments, tags, reasons and statements."""
     for group in PERSONAL_FIELDS.get(type(record), ()):
         if group.wrote and group.wrote(record, erased):
             for path in group.paths:
@@ -265,7 +265,7 @@ def remove_texts(record: Message, erased: Erased) -> None:
 
 
 def _clear(record: Any, path: str) -> None:
-    """Clear the field at the end of a path, in each record if the path leads through a list."""
+    """Clear the field at a path. If the path crosses a repeated field, clear it in every element."""
     name, _, rest = path.partition(".")
     value = getattr(record, name)
 

@@ -9,7 +9,7 @@ from dispatcher.core.messages import get_descriptor, walk_fields
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
-# Fields of the contract that name people. Only these are renamed.
+# Protobuf fields that contain person IDs. Only these are replaced with the pseudonym.
 PERSON_ID_FIELDS = frozenset(
     {
         "client_id",
@@ -32,7 +32,7 @@ PERSON_ID_FIELDS = frozenset(
         "entered_by",
     }
 )
-# Fields of the contract with texts that people write. fields.py knows who wrote them in each message.
+# Protobuf fields that contain user-written text. fields.py determines the author for each message type.
 FREE_TEXT_FIELDS = frozenset(
     {
         "reason",
@@ -44,14 +44,14 @@ FREE_TEXT_FIELDS = frozenset(
         "label",
         "notice",
         "evidence",
-        # Of the content of a job.
+        # Job content.
         "contact_reference",
         "contact_name",
         "phone",
         "instructions",
         "title",
         "reference",
-        # Of a profile, besides the phone number.
+        # Profile fields, in addition to the phone number.
         "display_name",
         "heading",
         "plate",
@@ -61,7 +61,7 @@ FREE_TEXT_FIELDS = frozenset(
         "sha256",
     }
 )
-# All other texts on the log and in snapshots: ids of things, names of settings, sentences of the market.
+# All other string fields in the log and in snapshots: non-personal IDs, setting names and generated text.
 IMPERSONAL_FIELDS = require_exhaustive(
     frozenset(
         {
@@ -129,7 +129,7 @@ IMPERSONAL_FIELDS = require_exhaustive(
             "stop_areas",
             "geojson",
             "zones_geojson",
-            # Only in responses, never on the log.
+            # Only in responses, never in the log.
             "code",
             "client_name",
             "client_phone",
@@ -149,7 +149,7 @@ IMPERSONAL_FIELDS = require_exhaustive(
             "fare_tariff_name",
             "pay_tariff_name",
             "place",
-            # Only in requests, never on the log.
+            # Only in requests, never in the log.
             "address",
         }
     ),
@@ -165,12 +165,12 @@ IMPERSONAL_FIELDS = require_exhaustive(
 
 @dataclass(frozen=True, slots=True)
 class Erased:
-    """A person to erase. ``job_ids`` are the jobs of the person as a client."""
+    """A person being erased. ``job_ids`` lists the jobs for which they were the client."""
 
     person_id: str
     pseudonym: str
     job_ids: frozenset[str]
 
     def rename(self, person_id: str) -> str:
-        """Return the pseudonym for the erased person's id, and every other id unchanged."""
+        """Map the erased person's ID to their pseudonym, leaving any other ID unchanged."""
         return self.pseudonym if person_id == self.person_id else person_id

@@ -19,14 +19,14 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# --- Requests of events
+# --- Requests recorded in events
 
 
 def _redact_request(event: events_pb.Event, erased: Erased) -> None:
-    """Reduce the request of an event to a hash if the person made it. Otherwise rename the person in it.
+    """Reduce an event's request to a hash if the person made it. Otherwise, replace their ID with the pseudonym.
 
-    By the hash, the market refuses a repetition of the call, which would store the person's data again. The erasure's
-    own request is kept, because its event names no caller. A repeated erasure thus gets the same response.
+    The hash lets the market reject a retry, which would store the person's data again. The erasure request itself is
+    kept, because its event does not record a caller, so retrying an erasure returns the same response.
     """
     if not event.HasField("request"):
         return
@@ -42,7 +42,7 @@ def _redact_request(event: events_pb.Event, erased: Erased) -> None:
 
 
 def _find_caller(event: events_pb.Event, erased: Erased) -> str:
-    """Return the caller of an event's request; empty if the event does not name them."""
+    """Return the ID of the caller who made an event's request, or an empty string if it is unknown."""
     body = event.WhichOneof("body") or ""
     author = EVENT_KINDS[body].author
     if author == DERIVED:
@@ -90,8 +90,8 @@ _ANSWERS = (courier_pb.OFFER_OUTCOME_ACCEPTED, courier_pb.OFFER_OUTCOME_DECLINED
 
 
 def _subject_is_person(event: events_pb.Event) -> bool:
-    """Return whether the subject of the event's request is a person."""
-    if event.HasField("operator_acted"):  # its subject can also be a job or a zone, even one with the person's id
+    """Return whether the request's ``subject_id`` refers to a person."""
+    if event.HasField("operator_acted"):  # the subject may be a job or zone that happens to share the person's ID
         intervention = event.operator_acted.intervention
         return not intervention.job_ids and event.request.subject_id == (
             intervention.courier_id or intervention.client_id
@@ -101,19 +101,19 @@ def _subject_is_person(event: events_pb.Event) -> bool:
 
 # --- Records
 
-# The operator of a market's first policy and zones is not a person. The opening events end at this sequence.
+# The placeholder operator that sets a market's initial policy and zones, and the opening events' last sequence number.
 OPENING_OPERATOR = "opening"
 LAST_OPENING_SEQUENCE = 3
 
 
 def redact_record(record: Record, erased: Erased) -> Record:
-    """Remove the person from a record, in place, and return it."""
+    """Redact a person's data from a record in place, and return the record."""
     if isinstance(record, events_pb.Event):
         _redact_request(record, erased)
         if is_opening(record):
             return record
 
-    record.DiscardUnknownFields()  # type: ignore[attr-defined]  # nobody knows whose data they hold
+    record.DiscardUnknownFields()  # type: ignore[attr-defined]  # they could contain anyone's data
     remove_texts(record, erased)
     for submessage in iter_submessages(record):
         if not isinstance(submessage, events_pb.Request):
@@ -132,7 +132,7 @@ def redact_record(record: Record, erased: Erased) -> Record:
 
 
 def iter_person_ids(record: Message) -> Iterator[str]:
-    """Yield the ids of the people whom a record names at any depth, with repetitions."""
+    """Yield every person ID at any depth in a record, including duplicates."""
     for field, value in record.ListFields():
         if field.message_type is not None:
             if _may_name_people(field.message_type):
@@ -146,14 +146,14 @@ def iter_person_ids(record: Message) -> Iterator[str]:
 
 @cache
 def _may_name_people(descriptor: Descriptor) -> bool:
-    """Return whether messages of a type can name people. Skip requests, which only repeat their event's ids."""
+    """Return whether a message type can contain person IDs. Skip requests, which only repeat their event's IDs."""
     if descriptor.full_name == get_descriptor(events_pb.Request).full_name:
         return False
     return any(field.name in PERSON_ID_FIELDS for field in walk_fields(descriptor))
 
 
 def is_opening(event: events_pb.Event) -> bool:
-    """Return whether an event belongs to the opening of the market, whose operator is not a person."""
+    """Return whether an event sets the market's initial policy or zones, in which case its operator is not a person."""
     body = event.WhichOneof("body")
     return (
         event.sequence <= LAST_OPENING_SEQUENCE

@@ -11,13 +11,13 @@ __all__ = ["Violation", "find_message_violations", "is_column_value_path"]
 
 
 def find_message_violations(message: Message) -> list[Violation]:
-    """Return the violations of a message, at most one for each field; none for a valid message.
+    """Validate a message and return its violations, at most one per field.
 
-    Checks times, durations, texts, numbers and lengths first, then the rules of the contract. Never raises: a field
-    whose rule cannot be evaluated is reported as unchecked.
+    Times, durations, strings, numbers and list lengths are checked first, followed by the schema's rules. This never
+    raises: if a rule cannot be evaluated, its field is reported as unchecked.
 
     Returns:
-        For each violation, the path of its field, such as ``spec.stops[0].place``, and what is wrong with it.
+        A (field path, error message) pair for each violation. Paths look like ``spec.stops[0].place``.
     """
     violations = find_structure_violations(message)
     if not violations:

@@ -24,38 +24,38 @@ from dispatcher.core.validation.structure import Violation
 
 SURROGATE = re.compile("[\ud800-\udfff]")
 INTEGER = re.compile(r"-?[0-9]{1,20}")
-# Least and greatest value of the integers of a field, by its kind.
+# Minimum and maximum value for each integer field type.
 RANGES = {
     FieldDescriptor.CPPTYPE_INT32: (-(2**31), 2**31 - 1),
     FieldDescriptor.CPPTYPE_INT64: (-(2**63), 2**63 - 1),
     FieldDescriptor.CPPTYPE_UINT32: (0, 2**32 - 1),
     FieldDescriptor.CPPTYPE_UINT64: (0, 2**64 - 1),
 }
-# Messages that JSON writes as strings, with an example.
+# Message types that are encoded as strings in JSON, each with an example for error messages.
 AS_STRINGS: dict[str, tuple[type[Any], str]] = {
     Timestamp.DESCRIPTOR.full_name: (Timestamp, "a time such as 2026-11-25T12:00:00Z"),
     Duration.DESCRIPTOR.full_name: (Duration, "a duration in seconds such as 12.5s"),
 }
 
-# The similarity, from 0 to 1, from which an unknown name counts as a misspelt field.
+# Minimum similarity, from 0 to 1, for an unknown name to be treated as a misspelt field.
 MIN_SIMILARITY = 0.75
-# How many unknown names of one message are compared with its fields.
+# Maximum number of unknown names per message to check for typos.
 MAX_COMPARED_NAMES = 16
 
 
 @cache
 def index_json_fields(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
-    """Return a message's fields under both names that JSON may use."""
+    """Index a message's fields by both their JSON name and their protobuf name."""
     return {name: field for field in descriptor.fields for name in (field.json_name, field.name)}
 
 
 def drop_unknown_fields(value: Any, descriptor: Descriptor | None, strict: Descriptor, *, keep_misspelt: bool) -> Any:
-    """Return the JSON of a message, or of a list of messages, without the fields that the message does not have.
+    """Return the JSON for a message, or a list of messages, with unknown fields removed.
 
     Args:
         value: The parsed JSON.
-        descriptor: The type of the message, or None if the value is no message.
-        strict: A type that keeps all its fields, so that the unknown ones can be reported.
+        descriptor: The message type, or None if the value is not a message.
+        strict: A message type whose unknown fields are kept so that they can be reported.
         keep_misspelt: Whether to keep an unknown name that resembles a missing field, so that the typo is reported.
     """
     if descriptor is None or descriptor is strict:
@@ -85,7 +85,7 @@ def drop_unknown_fields(value: Any, descriptor: Descriptor | None, strict: Descr
 
 
 def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:
-    """Yield each field of a message's JSON that does not exist, appears twice, or has a value of the wrong type."""
+    """Yield a violation for each JSON field that is unknown, duplicated, of the wrong type or in a oneof conflict."""
     fields = index_json_fields(descriptor)
     names: set[str] = set()
     for name, value in content.items():
@@ -106,7 +106,7 @@ def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix
 
 
 def _describe_unknown(name: str, descriptor: Descriptor) -> str:
-    """Return what is wrong with a name that is not a field of a message."""
+    """Return the error message for an unknown field name."""
     declaration = DescriptorProto()
     descriptor.CopyToProto(declaration)
     if name in declaration.reserved_name:
@@ -120,7 +120,7 @@ def _describe_unknown(name: str, descriptor: Descriptor) -> str:
 
 
 def _check_field(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:
-    """Yield what is wrong with the value of a field; null stands for an absent field."""
+    """Yield the violations in a field's value. Null is treated as an absent field."""
     if value is None:
         return
 
@@ -151,19 +151,19 @@ def _check_value(value: Any, field: FieldDescriptor, path: str) -> Iterator[Viol
 
 
 def _is_parseable(value: Any, message: Any) -> bool:
-    """Return whether a value is a string in the format of this message, a time or a duration."""
+    """Return whether a value is a string that parses as the given Timestamp or Duration message."""
     if not isinstance(value, str):
         return False
 
     try:
         message.FromJsonString(value)
-    except (ValueError, OverflowError):  # OverflowError: a fraction such as that of "0.1e999s" is infinite
+    except (ValueError, OverflowError):  # input such as "0.1e999s" has an infinite fraction, which overflows
         return False
     return True
 
 
 def _check_integer(value: Any, field: FieldDescriptor) -> str | None:
-    """Return the violation of an integer, which JSON may hold as a string."""
+    """Return an error message unless the value is an integer in range. JSON may encode integers as strings."""
     if isinstance(value, str):
         is_whole = INTEGER.fullmatch(value) is not None
     elif isinstance(value, float):
@@ -178,7 +178,7 @@ def _check_integer(value: Any, field: FieldDescriptor) -> str | None:
 
 
 def _check_number(value: Any, _field: FieldDescriptor) -> str | None:
-    """Return the violation of a number, which JSON may hold as a string."""
+    """Return an error message unless the value is a finite number. JSON may encode numbers as strings."""
     if isinstance(value, bool) or not isinstance(value, int | float | str):
         return "must be a number"
 
@@ -192,7 +192,7 @@ def _check_number(value: Any, _field: FieldDescriptor) -> str | None:
 
 
 def _check_string(value: Any, _field: FieldDescriptor) -> str | None:
-    """Return the violation of a string. JSON can contain a lone surrogate, which protobuf refuses."""
+    """Return an error message unless the value is a valid string. JSON allows lone surrogates; protobuf does not."""
     if not isinstance(value, str):
         return "must be a string"
     return "must not hold a lone surrogate" if SURROGATE.search(value) else None

@@ -30,7 +30,7 @@ from dispatcher.core.validation.structure import (
 
 UNCHECKED = "could not be checked: use values within the bounds of docs/reference/contract.md"
 
-# Messages of the validator, and the same in plain words. The first that matches is used.
+# Rewrites the validator's messages in plain English. The first matching pattern wins.
 _WORDS = tuple(
     (re.compile(rf"\A(?:value )?{sentence}\Z"), words)
     for sentence, words in (
@@ -50,10 +50,10 @@ _WORDS = tuple(
 
 
 def find_rule_violations(message: Message) -> list[Violation]:
-    """Return the violated rules of the contract, at most one for each field. Never raises."""
+    """Return a message's violations of the schema's rules, at most one per field. This never raises."""
     try:
         violations = protovalidate.collect_violations(_truncate_columns(message))
-    # The validator can raise any exception for values out of range. The message is then refused as unchecked.
+    # The validator can raise any exception on out-of-range values. In that case, reject the message as unchecked.
     except Exception:
         return list(_find_unchecked(message, "")) or [("", UNCHECKED)]
 
@@ -65,16 +65,16 @@ def find_rule_violations(message: Message) -> list[Violation]:
 
 @cache
 def find_required_fields(message: Descriptor) -> frozenset[str]:
-    """Return the fields without which a message is invalid."""
+    """Return the names of the fields that must be set for a message to be valid."""
     empty_message = GetMessageClass(message)()
     invalid_paths = frozenset(path for path, _ in find_rule_violations(empty_message))
     return invalid_paths & {*message.fields_by_name}
 
 
 def _truncate_columns(message: Message) -> Message:
-    """Return the message with only the first value of each column (a long list of numbers).
+    """Return the message with each column (a long list of numbers) truncated to its first value.
 
-    The code that reads a column checks the other values with NumPy.
+    The remaining values are validated with NumPy by the code that reads the column.
     """
     for path in _find_columns(message.DESCRIPTOR):
         get_column = attrgetter(path)
@@ -85,14 +85,14 @@ def _truncate_columns(message: Message) -> Message:
 
 
 def is_column_value_path(message: Message, path: str) -> bool:
-    """Return whether the path of a violation is that of a value in a column, such as ``locations.latitudes[0]``."""
+    """Return whether a violation's path points to a value in a column, such as ``locations.latitudes[0]``."""
     column, bracket, _ = path.partition("[")
     return bool(bracket) and column in _find_columns(message.DESCRIPTOR)
 
 
 @cache
 def _find_columns(descriptor: Descriptor) -> tuple[str, ...]:
-    """Return the paths of the columns in a type of message."""
+    """Return the paths of all columns in a message type."""
     paths: list[str] = []
     for field in descriptor.fields:
         if is_column_field(field):
@@ -103,7 +103,7 @@ def _find_columns(descriptor: Descriptor) -> tuple[str, ...]:
 
 
 def _format_path(violation: protovalidate.Violation) -> str:
-    """Return the violated field as a dotted path. Oneof names are left out, because callers never write them."""
+    """Return the dotted path of the invalid field. Oneof names are omitted because callers never write them."""
     return ".".join(
         element.field_name + (f"[{element.subscript.value}]" if element.subscript else "")
         for element in _get_path_elements(violation)
@@ -117,7 +117,7 @@ def _get_path_elements(violation: protovalidate.Violation) -> Sequence[Any]:
 
 
 def _find_unchecked(message: Message, prefix: str) -> Iterator[Violation]:
-    """Yield the innermost fields whose check raises an exception."""
+    """Yield a violation for each innermost field on which the validator raises an exception."""
     for field, value in message.ListFields():
         if field.message_type is None:
             continue
@@ -135,7 +135,7 @@ def _find_unchecked(message: Message, prefix: str) -> Iterator[Violation]:
 
 
 def _describe_violation(message: Message, violation: protovalidate.Violation) -> str:
-    """Return a violation in plain words."""
+    """Describe a violation in plain English."""
     rule = str(violation.proto.rule_id)
     sentence = str(violation.proto.message)
     names = [element.field_name for element in _get_path_elements(violation)]
@@ -158,7 +158,6 @@ def _describe_violation(message: Message, violation: protovalidate.Violation) ->
 
 
 def _get_violating_value(message: Message, violation: protovalidate.Violation) -> Any:
-    """Return the value that violates a rule."""
     value: Any = message
     for element in _get_path_elements(violation):
         value = getattr(value, element.field_name)
@@ -168,13 +167,13 @@ def _get_violating_value(message: Message, violation: protovalidate.Violation) -
 
 
 def _describe_pattern(sentence: str) -> str:
-    """Describe the pattern that a message of the validator quotes."""
+    """Describe the regular expression quoted in a validator message."""
     pattern = sentence.partition("`")[2].rpartition("`")[0]
     return PATTERNS.get(pattern, f"must match {pattern}")
 
 
 def _find_field(descriptor: Descriptor, names: list[str]) -> FieldDescriptor | None:
-    """Return the field at the end of a path; None for a oneof or a whole message."""
+    """Return the field at a path, or None if the path refers to a oneof or to the whole message."""
     field = None
     for name in names:
         field = descriptor.fields_by_name.get(name)
@@ -185,7 +184,7 @@ def _find_field(descriptor: Descriptor, names: list[str]) -> FieldDescriptor | N
 
 
 def list_enum_choices(field: FieldDescriptor) -> list[str]:
-    """Return the names of the values that the rules of an enum field allow."""
+    """Return the enum value names that a field's rules allow."""
     rules = get_item_rules(field)
     if rules is None:
         return [value.name for value in field.enum_type.values]
@@ -195,13 +194,13 @@ def list_enum_choices(field: FieldDescriptor) -> list[str]:
     return [value.name for value in values if not allowed_numbers or value.number in allowed_numbers]
 
 
-# --- Describe the rules, for the reference
+# --- Describe the rules for the API reference
 
 MAX_ENUM_LIST = 4
 
 
 def describe_accepted_values(field: FieldDescriptor) -> str:
-    """Return which values a field accepts; empty if the contract has no rule for it."""
+    """Describe the values that a field accepts. Return an empty string if the field has no rules."""
     field_rules = get_field_rules(field)
     value_rules = get_item_rules(field)
 
@@ -253,7 +252,7 @@ def _format_bound(value: Any) -> str:
 
 
 def describe_field_rules(field: FieldDescriptor) -> list[str]:
-    """Return the rules of a field as sentences; none if it accepts every value of its type."""
+    """Describe a field's rules as sentences. The list is empty if the field is unconstrained."""
     field_rules = get_field_rules(field)
     accepted_values = describe_accepted_values(field)
     sentences = ["Required."] if field_rules is not None and field_rules.required else []
@@ -264,7 +263,7 @@ def describe_field_rules(field: FieldDescriptor) -> list[str]:
 
 
 def describe_oneof_rules(group: OneofDescriptor) -> list[str]:
-    """Return the rule of a oneof as a sentence, if it has one."""
+    """Describe a oneof's rule as a sentence. The list is empty if it has no rule."""
     rules: Any = validate_pb2.oneof
     if group.GetOptions().Extensions[rules].required:
         return ["Exactly one of these fields is required."]
@@ -272,6 +271,6 @@ def describe_oneof_rules(group: OneofDescriptor) -> list[str]:
 
 
 def describe_message_rules(message: Descriptor) -> list[str]:
-    """Return the rules that concern several fields of a message, as sentences."""
+    """Describe a message's cross-field rules as sentences."""
     rules: Any = validate_pb2.message
     return [f"{rule.message}." for rule in message.GetOptions().Extensions[rules].cel]

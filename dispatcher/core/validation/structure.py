@@ -19,13 +19,13 @@ from google.protobuf.timestamp_pb2 import Timestamp
 from dispatcher.core.times import EARLIEST_S, LATEST_S, MAX_DURATION_S
 from geo.zones.documents import BYTE_ORDER_MARK, find_text_violation
 
-# (path of the field, what is wrong with it)
+# (field path, error message)
 Violation = tuple[str, str]
-# Returns the violations of a value, given its path.
+# Takes a value and its path, and returns any violations.
 Check = Callable[[Any, str], list[Violation]]
 
 NANOS = 1_000_000_000
-# The patterns of the contract in words. None of them allows control characters.
+# Error messages for the schema's regular expressions. None of these patterns allows control characters.
 PATTERNS = {
     "^[A-Za-z0-9._:@-]{1,128}$": "must be 1 to 128 letters, digits or ._:@-",
     "^[a-z0-9_]{1,40}$": "must be 1 to 40 of the characters a-z, 0-9 and _",
@@ -44,14 +44,14 @@ PATTERNS = {
     "^(client|courier|vendor|reviewer|operator|researcher|representative)$": "must be client, courier, vendor, "
     "reviewer, operator, researcher or representative",
 }
-# Fields for sentences or documents, which can contain line breaks and tabs.
+# Fields that contain prose or documents, in which line breaks and tabs are allowed.
 MULTILINE = frozenset({"changes", "comment", "description", "geojson", "instructions", "reason", "statement"})
-# Fields for the text of a file, which may begin with a byte order mark.
+# Fields that carry file contents, which may start with a byte order mark.
 FILES = frozenset({"geojson"})
-# Longest list if the contract sets no limit.
+# Maximum list length when the schema does not set one.
 MAX_ITEMS = 1000
 
-# A list of numbers that may have more items than this is a "column".
+# A numeric list whose maximum length exceeds this is called a "column".
 MAX_ROW_ITEMS = 100
 
 _NUMBERS = (
@@ -67,21 +67,21 @@ _DURATION = Duration.DESCRIPTOR.full_name
 
 
 def find_structure_violations(message: Message) -> list[Violation]:
-    """Return the violations of a message's structure, each with the path of its field."""
+    """Return a message's structural violations, each with its field path."""
     check = build_checker(message.DESCRIPTOR)
     return [] if check is None else check(message, "")
 
 
 @cache
 def build_checker(descriptor: Descriptor, ancestors: tuple[str, ...] = ()) -> Check | None:
-    """Return the checker of a type of message, or None if the rules of the contract suffice.
+    """Build the checker for a message type, or return None if the schema's rules are sufficient.
 
     Args:
-        descriptor: The type of message.
-        ancestors: The full names of the types that contain it.
+        descriptor: The message type.
+        ancestors: The full names of the enclosing types.
 
     Raises:
-        TypeError: The type has unlimited depth, or contains a map.
+        TypeError: The type is recursive or contains a map.
     """
     if descriptor.full_name in ancestors:
         raise TypeError(f"{descriptor.full_name} contains itself: a request must have a bounded depth")
@@ -103,7 +103,7 @@ def build_checker(descriptor: Descriptor, ancestors: tuple[str, ...] = ()) -> Ch
 
 
 def _build_field_check(field: FieldDescriptor, ancestors: tuple[str, ...]) -> Check | None:
-    """Return the check of a field, or None if the rules of the contract suffice."""
+    """Build the check for a field, or return None if the schema's rules are sufficient."""
     check = None if is_column_field(field) else _build_value_check(field, ancestors)
     if field.message_type is not None and field.message_type.GetOptions().map_entry:
         raise TypeError(f"{field.full_name} is a map: a request must not hold one")
@@ -114,7 +114,7 @@ def _build_field_check(field: FieldDescriptor, ancestors: tuple[str, ...]) -> Ch
 
 
 def _build_value_check(field: FieldDescriptor, ancestors: tuple[str, ...]) -> Check | None:
-    """Return the check of a single value of a field."""
+    """Build the check for a singular field or for one item of a repeated field."""
     if field.message_type is not None:
         name = field.message_type.full_name
         if name == _TIME:
@@ -126,7 +126,7 @@ def _build_value_check(field: FieldDescriptor, ancestors: tuple[str, ...]) -> Ch
     rules = get_item_rules(field)
     if field.type == FieldDescriptor.TYPE_STRING:
         if rules is not None and rules.string.pattern in PATTERNS:
-            return None  # the pattern allows only letters, digits and a few marks
+            return None  # the pattern already rules out control characters
         return partial(_check_text, field.name)
 
     if field.type not in _FLOATS or (rules is not None and rules.double.finite):
@@ -170,7 +170,6 @@ def _check_duration(duration: Duration, path: str) -> list[Violation]:
 
 
 def _get_max_items(field: FieldDescriptor) -> int:
-    """Return the maximum length of a list."""
     rules = get_field_rules(field)
     if rules is not None and rules.repeated.HasField("max_items"):
         return int(rules.repeated.max_items)
@@ -178,18 +177,18 @@ def _get_max_items(field: FieldDescriptor) -> int:
 
 
 def is_column_field(field: FieldDescriptor) -> bool:
-    """Return whether a field is a column: a long list of numbers. The code that reads it checks it with NumPy."""
+    """Return whether a field is a column: a long list of numbers that its consumer validates with NumPy."""
     return bool(field.is_repeated and field.type in _NUMBERS and _get_max_items(field) > MAX_ROW_ITEMS)
 
 
 def get_field_rules(field: FieldDescriptor) -> Any:
-    """Return the contract's rules of a field, or None."""
+    """Return a field's buf.validate rules, or None if it has none."""
     options = field.GetOptions()
     rules: Any = validate_pb2.field
     return options.Extensions[rules] if options.HasExtension(rules) else None
 
 
 def get_item_rules(field: FieldDescriptor) -> Any:
-    """Return the contract's rules of a value, or of each item of a list, or None."""
+    """Return the buf.validate rules for a field's value (for each item, if it is repeated), or None."""
     rules = get_field_rules(field)
     return rules.repeated.items if rules is not None and field.is_repeated else rules

@@ -59,9 +59,9 @@ _ACTIONS = require_exhaustive(
 
 
 def describe_event(event: events_pb.Event, kind: str, narrator: Narrator) -> str:
-    """Return the sentence of an event, perhaps without its first capital. ``kind``: the name of its body."""
+    """Return a sentence describing an event, not necessarily capitalised. ``kind`` is the name of its body field."""
     describe = SENTENCES.get(kind)
-    # An event without a sentence of its own still belongs to the history.
+    # Events without a dedicated sentence still appear in the history.
     if describe is None:
         return f"{kind.replace('_', ' ')}."
 
@@ -183,7 +183,7 @@ SENTENCES: dict[str, Describe] = require_known_keys(
 
 
 def build_timeline_entry(event: events_pb.Event, narrator: Narrator) -> lists_pb.TimelineEntry:
-    """Return the entry of an event. ``narrator`` forgets the people whom it has named before."""
+    """Build the timeline entry for an event. This resets ``narrator.ids``, the people mentioned so far."""
     kind = str(event.WhichOneof("body"))
     narrator.ids.clear()
     sentence = describe_event(event, kind, narrator)

@@ -42,7 +42,7 @@ _ANSWERS = {
 }
 _SECOND_ATTEMPT = job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
 _RETURN = job_pb.FOLLOW_UP_KIND_RETURN
-# How a job goes on after a failed stop, and who chose it.
+# Keyed by the follow-up to a failed stop and the actor who chose it.
 _FOLLOW_UPS = {
     (_SECOND_ATTEMPT, job_pb.ACTOR_RULE): N_("Nobody was at a door, so the courier makes a second attempt."),
     (_SECOND_ATTEMPT, job_pb.ACTOR_COURIER): N_("{courier} chose to make a second attempt."),
@@ -59,7 +59,7 @@ _FOLLOW_UPS = {
 
 
 def describe_payments(postings: types_pb.Postings, narrator: Narrator) -> str:
-    """Return a sentence for each client and courier who pays or gets money."""
+    """Describe what each client and courier pays or receives, including transfers that change their balance."""
     amounts: Counter[tuple[str, str]] = Counter()
     roles = {CLIENT: Role.CLIENT, COURIER: Role.COURIER}
     currency = postings.currency_code
@@ -91,7 +91,7 @@ def describe_payments(postings: types_pb.Postings, narrator: Narrator) -> str:
 
 
 def describe_top_up(line: types_pb.PriceLine, currency: str, narrator: Narrator) -> str:
-    """Return a sentence about an amount that raises the pay to the pay floor, or nothing."""
+    """Describe a top-up to the pay floor, or return an empty string if it is zero."""
     if not line.minor_units:
         return ""
     return narrator.gettext("The pay floor adds {amount}.", amount=narrator.format_money(line.minor_units, currency))
@@ -101,7 +101,7 @@ def describe_top_up(line: types_pb.PriceLine, currency: str, narrator: Narrator)
 
 
 def describe_reason(reason: str, narrator: Narrator) -> str:
-    """Return a sentence with the reason, or nothing. Put it last: people often write no full stop."""
+    """Return "Reason: ...", or an empty string if there is none. Put it last, as people often omit the full stop."""
     return narrator.gettext("Reason: {reason}", reason=reason) if reason else ""
 
 
@@ -116,7 +116,7 @@ def describe_quote(body: events_pb.JobQuoted, narrator: Narrator) -> str:
 
 
 def _describe_arrival(job: job_pb.Job, narrator: Narrator) -> str:
-    if not job.HasField("arrival") or job.stops[LAST].HasField("before"):  # the client's own time is then the promise
+    if not job.HasField("arrival") or job.stops[LAST].HasField("before"):  # the client's deadline is the promise
         return ""
 
     arrival = job.arrival
@@ -400,7 +400,7 @@ def describe_cash_report(body: events_pb.CashReported, narrator: Narrator) -> st
 
 
 def describe_reports(stop_reports: Iterable[events_pb.StopReport], narrator: Narrator) -> str:
-    """Return what a courier says about stops, with the cash."""
+    """Describe a courier's stop reports, including any cash collected."""
     texts = []
     for report in stop_reports:
         purpose = {PICKUP_ID: PICKUP, DROPOFF_ID: DROPOFF}.get(report.stop, BETWEEN)
@@ -424,7 +424,7 @@ def describe_reports(stop_reports: Iterable[events_pb.StopReport], narrator: Nar
 
 
 def describe_cash_taken(report: events_pb.StopReport, narrator: Narrator) -> str:
-    """Describe the cash that a report says was taken, and why it differs from the amount due. Empty without cash."""
+    """Describe the cash collected and why it differs from the amount due. Return an empty string if there is none."""
     cash = report.cash
     taken = narrator.format_money(cash.minor_units)
     due = narrator.format_money(cash.due_minor_units)
@@ -464,7 +464,7 @@ def _add_stop_count(trip: str, job: job_pb.Job, narrator: Narrator) -> str:
 def _describe_with_fault(
     message: str, body: events_pb.JobCancelled | events_pb.JobReleased | events_pb.JobFailed, narrator: Narrator
 ) -> str:
-    """Return a message about the courier of a job, then who is at fault, who pays, and the reason."""
+    """Render ``message`` for the job's courier, followed by who is at fault, the payments and the reason."""
     evidence = format_record_reason(body, narrator.language)
     # If the market took the job back, the evidence is the reason.
     is_taken_back = isinstance(body, events_pb.JobReleased) and body.fault == job_pb.FAULT_NOBODY
@@ -485,7 +485,7 @@ def _describe_with_fault(
 
 # --- Offers
 
-# A courier who is paid by the hour gets an assignment instead of an offer, and confirms it or hands it back.
+# Hourly couriers receive assignments rather than offers, and either confirm them or hand them back.
 _CONFIRMATIONS = {
     courier_pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} confirmed the job."),
     courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} handed the job back."),
@@ -499,7 +499,7 @@ def describe_offer(body: events_pb.OfferMade, narrator: Narrator) -> str:
         message = N_("The job was assigned to {courier}, {away} from the pickup: {why}.")
     elif not offer.pay.minor_units:
         message = N_("{courier} got the job, {away} from the pickup: {why}.")
-    elif offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
+    elif offer.intervention_decision_id:  # the intervention's entry shows whether the courier has already agreed
         message = N_("{courier} was chosen by an operator, for {pay} and {away} from the pickup.")
     elif len(offer.jobs) > 1:
         message = N_("{courier} got an offer of {count} jobs for {pay}, {away} from the pickup: {why}.")
@@ -538,7 +538,7 @@ def describe_offer_answer(body: events_pb.OfferAnswered, narrator: Narrator) -> 
 def describe_offer_end(
     message: str | None, body: events_pb.OfferAnswered | events_pb.ReservationAnswered, narrator: Narrator
 ) -> str:
-    """Describe the end of an offer. ``message``: what the courier did; None if the market withdrew the offer."""
+    """Describe how an offer ended. ``message`` describes the courier's action, or is None for a withdrawn offer."""
     reason = body.reason if body.outcome == courier_pb.OFFER_OUTCOME_DECLINED else ""
     if message is None:
         message = N_("The offer to {courier} was withdrawn.")

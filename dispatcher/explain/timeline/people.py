@@ -59,7 +59,7 @@ def describe_new_review(body: events_pb.ReviewOpened, narrator: Narrator) -> str
 
 
 def describe_statement(body: events_pb.ReviewStatementAdded, narrator: Narrator) -> str:
-    # Only a statement that comes from a flagged report has ``party_ids``. The flag's own entry already shows the text.
+    # Only statements generated from a flagged report have ``party_ids``. The flag's own entry already shows the text.
     if body.party_ids:
         return narrator.gettext(
             "The market added a flagged report of {person} to an open review.", person=body.person_id

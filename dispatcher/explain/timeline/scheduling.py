@@ -53,7 +53,7 @@ def describe_reservation_offer(body: events_pb.ReservationOffered, narrator: Nar
     message = N_("{courier} can reserve the job for {pay}, and answers by {time}.")
     if not offer.pay.minor_units:  # the courier is paid by the hour
         message = N_("The job was planned for {courier}.")
-    elif offer.intervention_decision_id:  # the intervention says whether the courier has agreed or must answer
+    elif offer.intervention_decision_id:  # the intervention's entry shows whether the courier has already agreed
         message = N_("{courier} was chosen by an operator to reserve the job, for {pay}.")
     return narrator.gettext(message, courier=offer.courier_id, pay=offer.pay, time=offer.expire_time)
 
@@ -89,7 +89,7 @@ def describe_postponement(body: events_pb.SchedulingPostponed, narrator: Narrato
     return narrator.gettext("The market waits: {why}.", why=why)
 
 
-# --- Series of jobs
+# --- Recurring jobs
 
 
 def describe_new_series(body: events_pb.SeriesCreated, narrator: Narrator) -> str:

@@ -14,15 +14,15 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 
-# Events that say nothing about the work of their courier.
+# Events that have a courier ID but are unrelated to the courier's work.
 _TECHNICAL_EVENTS = frozenset({"courier_clock_estimated"})
 
 _IdReader = Callable[[Any], Sequence[str]]
 
-# Longer words are cut. PostgreSQL allows 2,046 bytes.
+# Longer words are truncated. PostgreSQL's limit is 2,046 bytes.
 MAX_WORD_LENGTH = 100
 WORD = re.compile(r"\w+")
-# The key of the policy's history among those of jobs. It is not a valid job id.
+# The policy's history is stored with the job histories under this key, which is not a valid job ID.
 POLICY_HISTORY_ID = "#policy"
 
 
@@ -30,7 +30,7 @@ POLICY_HISTORY_ID = "#policy"
 
 
 def get_history_job_ids(event: events_pb.Event, kind: str) -> Sequence[str]:
-    """Return the ids of the jobs whose history contains an event. ``kind``: the name of its body."""
+    """Return the IDs of the jobs whose history includes an event. ``kind`` is the name of its body field."""
     read = _JOB_READERS.get(kind)
     if read is None:
         return get_event_job_ids(event)
@@ -38,9 +38,9 @@ def get_history_job_ids(event: events_pb.Event, kind: str) -> Sequence[str]:
 
 
 def get_history_person_ids(event: events_pb.Event, kind: str) -> Sequence[str]:
-    """Return the ids of the people whose history contains an event.
+    """Return the IDs of the people whose history includes an event.
 
-    These are usually couriers. Events about an account can name anybody, and events about a series name its client.
+    These are usually couriers. Account events can refer to anyone, and series events refer to the series' client.
     """
     read = _PERSON_READERS.get(kind)
     if read is None:
@@ -53,15 +53,15 @@ def _get_rating_courier(rating: rating_pb.Rating) -> str:
     return rating.rated_id if rating.rater == job_pb.ACTOR_CLIENT else rating.rater_id
 
 
-# Events about a job that do not change it. dispatcher.core.events knows the jobs of all others.
+# Events that refer to a job without changing it. All other events are covered by ``get_event_job_ids``.
 _JOB_READERS: dict[str, _IdReader] = require_known_keys(
     {
-        # A series has a history like that of a job.
+        # A series has its own history, just like a job.
         "series_continued": lambda body: (body.series.series_id, body.job_id),
         "series_created": lambda body: (body.series.series_id,),
         "series_changed": lambda body: (body.series.series_id,),
         "series_ended": lambda body: (body.series.series_id,),
-        # So has the policy. The first policy needs no index, because it is always the second event.
+        # So does the policy. The initial policy is not indexed, because it is always the second event.
         "policy_set": lambda body: (POLICY_HISTORY_ID,) if body.policy.version > 1 else (),
         "policy_announced": lambda _body: (POLICY_HISTORY_ID,),
         "round_settled": lambda body: body.newly_planned_job_ids,
@@ -75,7 +75,7 @@ _JOB_READERS: dict[str, _IdReader] = require_known_keys(
     "jobs whose history contains an event",
 )
 
-# Events whose person is neither the body's courier_id nor the client of its series.
+# Events whose person ID is somewhere other than ``body.courier_id`` or ``body.series.client_id``.
 _OTHER_PERSON_READERS: dict[str, _IdReader] = require_known_keys(
     {
         "offer_made": lambda body: (body.offer.courier_id,),
@@ -106,21 +106,21 @@ _PERSON_READERS: dict[str, _IdReader] = {
     **_OTHER_PERSON_READERS,
 }
 
-# The kinds of events that histories contain.
+# The event kinds that are indexed in histories.
 IN_HISTORIES = frozenset({*_JOB_READERS, *_PERSON_READERS})
 
 
-# --- Texts and their words
+# --- Full-text search
 
 
 def get_event_texts(event: events_pb.Event, kind: str) -> Iterable[str]:
-    """Return what people wrote in an event. ``kind``: the name of its body."""
+    """Return the user-written text in an event. ``kind`` is the name of its body field."""
     read = _TEXT_READERS.get(kind)
     return () if read is None else read(getattr(event, kind))
 
 
 def extract_words(texts: Iterable[str]) -> list[str]:
-    """Return the different words of texts in lower case and without accents."""
+    """Return the distinct words in ``texts``, lower-cased and with accents removed."""
     words: dict[str, None] = {}
     for text in texts:
         if text:
@@ -129,12 +129,12 @@ def extract_words(texts: Iterable[str]) -> list[str]:
 
 
 def build_search_condition(text: str) -> str:
-    """Return a tsquery that finds texts with words that begin like those of ``text``; empty without any words."""
+    """Build a tsquery that matches every word of ``text`` as a prefix. It is empty if there are no words."""
     return " & ".join(f"'{word}':*" for word in extract_words([text]))
 
 
 def normalise_text(text: str) -> str:
-    """Return a text in lower case and without accents."""
+    """Convert a string to lower case and strip its accents."""
     letters = unicodedata.normalize("NFKD", text.casefold())
     if letters.isascii():
         return letters
@@ -157,7 +157,7 @@ def _get_job_texts(body: events_pb.JobPlaced | events_pb.StopChanged) -> Iterato
 
 
 def _get_answer_texts(body: events_pb.OfferAnswered | events_pb.ReservationAnswered) -> tuple[str, ...]:
-    # The market writes the reasons of all other outcomes.
+    # For all other outcomes, the reason is generated by the market.
     return (body.reason,) if body.outcome == courier_pb.OFFER_OUTCOME_DECLINED else ()
 
 

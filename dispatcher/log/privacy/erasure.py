@@ -26,9 +26,9 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# Rows in which one statement renames the person.
+# The maximum number of rows renamed per statement.
 ROWS_PER_UPDATE = 200
-# Records that are redacted in one transaction. Redaction blocks the event loop.
+# The number of records redacted per transaction. Kept small because redaction blocks the event loop.
 RECORDS_PER_BATCH = 40
 
 
@@ -37,7 +37,7 @@ RECORDS_PER_BATCH = 40
 
 @dataclass(slots=True)
 class RedactedEvents:
-    """Rewritten events (``sequences``, ``bodies``), and the records in memory that they concern (``touched``)."""
+    """A batch of rewritten events (``sequences``, ``bodies``) and the in-memory records they affect (``touched``)."""
 
     sequences: list[int] = field(default_factory=list)
     bodies: list[bytes] = field(default_factory=list)
@@ -51,8 +51,8 @@ async def prepare_erasure(pool: asyncpg.Pool, market_id: str, person_id: str, ps
 
 
 async def search(connection: Connection, market_id: str, erased: Erased, after: int, until: int) -> RedactedEvents:
-    """Find and redact the events with ``after`` < sequence <= ``until`` that name the person or hold their texts."""
-    # The events of the person's jobs contain labels of places. A shop can have more jobs than this part of the log.
+    """Find and redact the events with ``after`` < sequence <= ``until`` that contain the person's ID or text."""
+    # Events for the person's jobs contain place labels. Filter here, as a shop may have more jobs than the range does.
     history = await connection.fetch(query("jobs_of_events"), market_id, after, until)
     sequences = [sequence for sequence, job_id in history if job_id in erased.job_ids]
 
@@ -62,10 +62,10 @@ async def search(connection: Connection, market_id: str, erased: Erased, after: 
 
 
 def _build_search_patterns(person_id: str) -> tuple[bytes, ...]:
-    """Return byte strings to search for: every event that names the person contains at least one of them.
+    """Return byte patterns, at least one of which occurs in every event that mentions the person.
 
-    The id can be a field of its own, which begins with its length, or a part of a list of names. Other events can
-    contain the same bytes by chance.
+    The ID is either a length-prefixed field of its own or an item in a delimited list. Unrelated events may match by
+    chance.
     """
     name = person_id.encode()
     # The length is a varint of one or two bytes.
@@ -75,7 +75,7 @@ def _build_search_patterns(person_id: str) -> tuple[bytes, ...]:
 
 
 def redact(rows: Iterable[tuple[int, bytes]], erased: Erased) -> RedactedEvents:
-    """Redact events, given as (sequence, body), and return those that change."""
+    """Redact events, given as (sequence, body) pairs, and return the ones that changed."""
     changes = RedactedEvents()
     for sequence, body in rows:
         event = events_pb.Event.FromString(body)
@@ -96,14 +96,14 @@ async def write_redacted(connection: Connection, market_id: str, changes: Redact
 
 
 async def end_rewriting(connection: Connection, market_id: str, epoch: int, person_id: str, event_count: int) -> None:
-    """Record the end of rewriting, before the commit. Raise StaleWriter if another process took over the market."""
+    """Record that the rewrite is complete, just before committing. Raise StaleWriter if the market was taken over."""
     if await connection.fetchval(query("lock_market"), market_id) != epoch:
         raise StaleWriter(market_id)
 
     await connection.execute(query("note_erased_events"), market_id, person_id, event_count)
 
-    # Existing copies of the log can contain the person's id, while later events contain the pseudonym. Mark the copies
-    # as outdated, so that no events are appended to them.
+    # Existing copies of the log may contain the person's ID, whereas later events use the pseudonym. Mark the copies as
+    # outdated so that nothing is appended to them.
     last_sequence = await connection.fetchval(query("last_sequence"), market_id)
     await note_rewriting(connection, market_id, last_sequence + 1)
 
@@ -113,14 +113,14 @@ async def end_rewriting(connection: Connection, market_id: str, epoch: int, pers
 
 @dataclass(frozen=True, slots=True)
 class RecordTable:
-    """A table whose rows hold serialized messages.
+    """A table whose rows contain serialised messages.
 
     Attributes:
-        kind: The type of the messages.
+        kind: The message type.
         select: The name of the query that locks a batch of rows.
         rewrite: The name of the query that writes them back.
         key: The column that identifies a row.
-        columns: The other columns with ids of people.
+        columns: The columns that contain person IDs.
     """
 
     kind: type[Message]
@@ -146,7 +146,7 @@ TABLES = (
         columns=("rater_id", "rated_id"),
     ),
 )
-# Other tables in which only columns name the person.
+# Queries for the remaining tables, where the person's ID appears only in plain columns.
 RENAME_QUERIES = (
     "rename_decision",
     "rename_pay",
@@ -162,14 +162,14 @@ RENAME_QUERIES = (
 
 
 async def erase_from_tables(pool: asyncpg.Pool, market_id: str, erased: Erased) -> None:
-    """Replace the person's id in the tables, in batches, and delete the files of their jobs.
+    """Replace the person's ID in the projections in batches, and delete the proof files for their jobs.
 
-    Safe to repeat after a failure.
+    Safe to retry after a failure.
     """
     await proof_files.delete_for_person(pool, market_id, erased.person_id)
     await pool.execute(query("delete_webhook"), market_id, erased.person_id, "")
 
-    # Erase texts first: the query finds them through the person's history, which is renamed last.
+    # Erase indexed text first, because the query finds it through the person's history, which is renamed below.
     await pool.execute(query("erase_texts"), market_id, erased.person_id, list(erased.job_ids))
 
     for table in TABLES:
@@ -185,7 +185,7 @@ async def erase_from_tables(pool: asyncpg.Pool, market_id: str, erased: Erased) 
 
 
 async def _erase_batch(pool: asyncpg.Pool, market_id: str, table: RecordTable, erased: Erased) -> int:
-    """Rewrite a batch of a table, and return its number of rows."""
+    """Rewrite one batch of rows in a table, and return the row count."""
     async with short_transaction(pool) as connection:
         await begin_rewriting(connection, market_id)
         rows = await connection.fetch(query(table.select), market_id, erased.person_id, RECORDS_PER_BATCH)
@@ -200,7 +200,7 @@ async def _erase_batch(pool: asyncpg.Pool, market_id: str, table: RecordTable, e
 
 
 async def _erase_reviews(pool: asyncpg.Pool, market_id: str, erased: Erased) -> None:
-    """Rewrite reviews in batches. They name their reviewers only inside the record."""
+    """Rewrite reviews in batches. Reviewer IDs appear only inside the serialised record."""
     name = erased.person_id.encode()
     last_id = ""
     while True:
@@ -221,12 +221,12 @@ async def _erase_reviews(pool: asyncpg.Pool, market_id: str, erased: Erased) -> 
 
 
 def _parse_row_count(status: str) -> int:
-    """Return the number of rows in the status of an UPDATE."""
+    """Parse the row count from an UPDATE command tag."""
     return int(status.rpartition(" ")[2])
 
 
 async def is_known(pool: asyncpg.Pool, market_id: str, person_id: str) -> bool:
-    """Return whether there is data about a person."""
+    """Return whether the market has any data about a person."""
     return bool(await pool.fetchval(query("is_known"), market_id, person_id))
 
 

@@ -26,28 +26,28 @@ from gig.v1 import types_pb2 as types_pb
 
 # Maps fixed-point degrees to an array of the same shape.
 Rounding = Callable[[Ints], Ints]
-# Marks an offline courier in ``LoggedPositions.exact_sequences``, in place of an event's sequence.
+# Sentinel that marks an offline courier in ``LoggedPositions.exact_sequences``.
 OFFLINE = -1
 
 
 def round_to_decimals(decimals: int) -> Rounding:
-    """Return a function that rounds to decimals of a degree. Two decimals are about 1 km."""
+    """Return a function that rounds coordinates to the given decimal places. Two places are about 1 km."""
     return partial(round_to_grid_e7, decimals=decimals)
 
 
 def remove_coordinates(values: Ints) -> Ints:
-    """Return zeros, the coordinates of a removed position."""
+    """Return an array of zeros, which is how removed positions are stored."""
     return np.zeros_like(values)
 
 
 @dataclass(slots=True)
 class LoggedPositions:
-    """The last position of each courier on the log, after the events that were rewritten. Columns: courier numbers.
+    """Each courier's last logged position as of the last rewritten event, indexed by courier number.
 
     Attributes:
         e7: Fixed-point degrees, shape (2, couriers).
-        exact_sequences: The sequence of the event that still holds the true position, because the courier has not moved
-            since then; 0 if there is none, or OFFLINE. Shape (couriers,).
+        exact_sequences: The sequence number of the event that still contains the exact position because the courier
+            has not moved since, 0 if there is none, or OFFLINE. Shape (couriers,).
     """
 
     e7: Ints = field(default_factory=lambda: np.zeros((2, 64), np.int64))
@@ -62,18 +62,18 @@ class LoggedPositions:
         return np.vstack([self.e7, self.exact_sequences]).tobytes()
 
     def grow_to(self, number: int) -> None:
-        """Grow the arrays to hold a courier number."""
+        """Grow the arrays to fit a courier number."""
         while number >= self.exact_sequences.size:
             self.e7 = np.concatenate([self.e7, np.zeros_like(self.e7)], axis=1)
             self.exact_sequences = np.concatenate([self.exact_sequences, np.zeros_like(self.exact_sequences)])
 
     def follow(self, before: Ints, after: Ints, rounding: Rounding) -> None:
-        """Update these positions to match the log, after an earlier retention stage has rounded them there.
+        """Update these positions to match the log after an earlier retention stage has rounded them.
 
         Args:
-            before: That stage's ``exact_sequences`` before the rounding.
-            after: The same after the rounding.
-            rounding: That stage's rounding.
+            before: That stage's ``exact_sequences`` before rounding.
+            after: That stage's ``exact_sequences`` after rounding.
+            rounding: That stage's rounding function.
         """
         size = min(before.size, self.exact_sequences.size)
         sequences = self.exact_sequences[:size]
@@ -82,31 +82,31 @@ class LoggedPositions:
         self.e7[:, numbers] = rounding(self.e7[:, numbers])
 
     def exact_events(self) -> list[int]:
-        """Return the sequences of the events that still hold a true position, ascending."""
+        """Return the sequence numbers of the events that still contain an exact position, in ascending order."""
         return [int(sequence) for sequence in np.unique(self.exact_sequences[self.exact_sequences > 0])]
 
 
 @dataclass(slots=True)
 class PositionRewriter:
-    """Rewrites the positions of a range of events.
+    """Rewrites the positions in a range of events.
 
-    A courier's "error" is the true position minus the rewritten one. Call ``resume`` with the events that still hold
-    true positions from earlier ranges, ``rewrite`` for each event of the range, then ``compensate`` for the events
-    after it until nothing is ``pending``. At the end of the log, call ``keep`` for the couriers who are still online
-    and have not moved: the market continues from their true positions.
+    A courier's "error" is the exact position minus the rewritten one. First call ``resume`` with the events from
+    earlier ranges that still contain exact positions, then ``rewrite`` for each event in the range, then ``compensate``
+    for subsequent events until nothing is ``pending``. At the end of the log, call ``keep`` to restore the exact
+    positions of online couriers who have not moved, because the market continues from those positions.
 
-    ``numbers``: the courier numbers by id. The last position of a shift that has ended is rewritten like all others.
+    ``numbers`` maps courier IDs to courier numbers. The last position of a finished shift is rewritten like any other.
     """
 
     rounding: Rounding
     positions: LoggedPositions
     numbers: Mapping[str, int]
-    # By courier number: true minus written position, and the event that holds the written one.
+    # By courier number: the exact minus the rewritten position, and the event that contains the rewritten one.
     _errors: dict[int, Ints] = field(default_factory=dict)
     _last_events: dict[int, events_pb.Event] = field(default_factory=dict)
 
     def resume(self, events: Mapping[int, events_pb.Event]) -> None:
-        """Rewrite the positions that were kept. ``events``: the events of ``positions.exact_events()``, by sequence."""
+        """Rewrite the positions restored by ``keep``. ``events`` maps ``positions.exact_events()`` to their events."""
         for number in np.flatnonzero(self.positions.exact_sequences > 0).tolist():
             event = events[int(self.positions.exact_sequences[number])]
             true_e7 = self.positions.e7[:, number].copy()
@@ -115,7 +115,7 @@ class PositionRewriter:
             self.positions.exact_sequences[number] = 0
 
     def rewrite(self, event: events_pb.Event) -> None:
-        """Rewrite all positions of an event, in place."""
+        """Rewrite every position in an event."""
         rewrite = _REWRITE.get(event.WhichOneof("body") or "")
         if rewrite is not None:
             rewrite(self, event)
@@ -127,7 +127,7 @@ class PositionRewriter:
             self.positions.exact_sequences[number] = OFFLINE
 
     def compensate(self, event: events_pb.Event) -> bool:
-        """Add pending errors to the next positions of their couriers, and return whether that changed the event."""
+        """Add each pending error to the courier's position in this event, and return whether the event changed."""
         self._end_shift(event)
         if event.HasField("courier_online"):
             self._errors.pop(event.courier_online.courier_number, None)
@@ -143,7 +143,7 @@ class PositionRewriter:
         return changed
 
     def keep(self) -> None:
-        """Restore the last position of each courier whose error is still pending."""
+        """Restore the exact last position of each courier whose error is still pending."""
         for number, error in self._errors.items():
             self._move(number, self._last_events[number], error)
             self.positions.exact_sequences[number] = self._last_events[number].sequence
@@ -154,14 +154,14 @@ class PositionRewriter:
         return bool(self._errors)
 
     def _end_shift(self, event: events_pb.Event) -> int | None:
-        """If a shift ends, forget the courier's error, and return the courier's number."""
+        """If the event ends a shift, discard the courier's error and return their number. Otherwise return None."""
         number = self.numbers.get(event.courier_offline.courier_id)
         if number is not None:
             self._errors.pop(number, None)
         return number
 
     def _move(self, number: int, event: events_pb.Event, difference: Ints) -> None:
-        """Add a difference to the courier's last position, which is in ``event``."""
+        """Shift the courier's last position, which is stored in ``event``, by ``difference``."""
         if event.HasField("courier_online"):
             event.courier_online.latitude_e7 += int(difference[0])
             event.courier_online.longitude_e7 += int(difference[1])
@@ -181,7 +181,7 @@ class PositionRewriter:
         errors = np.array([self._errors.get(number, (0, 0)) for number in numbers.tolist()], np.int64).T
         true_e7 = before + errors + decode_moves_e7(body)
 
-        # A round can end after the shift of a courier who moved. Nothing needs that position.
+        # A round can be settled after a courier who moved has gone offline. That position is not needed.
         online = self.positions.exact_sequences[numbers] != OFFLINE
         self._write_positions(event, numbers[online], true_e7[:, online])
 
@@ -204,7 +204,7 @@ class PositionRewriter:
             self._note_error(number, event, true_e7[:, column])
 
     def _note_error(self, number: int, event: events_pb.Event, true_e7: Ints) -> None:
-        """Note how far the courier's written position, which is in ``event``, is from the true one."""
+        """Record the offset between the courier's exact position and the one written to ``event``."""
         error = true_e7 - self.positions.e7[:, number]
         self._last_events[number] = event
         if error.any():
@@ -214,10 +214,10 @@ class PositionRewriter:
 
 
 def rewrite_places(record: Message, rounding: Rounding) -> None:
-    """Round all ``Position`` messages of a record at any depth, in place.
+    """Recursively round every ``Position`` message in a record, in place.
 
-    Also clear the fields that ``PERSONAL_FIELDS`` gives to retention, which can say as much about where people live.
-    A profile stays as it is, because it is in use however old its event is.
+    Also clear the fields that ``PERSONAL_FIELDS`` marks for retention, since they too can reveal where people live.
+    Profiles are left unchanged, because they remain in use regardless of the event's age.
     """
     if isinstance(record, people_pb.Profile):
         return
@@ -242,7 +242,7 @@ def _add_to_position(body: events_pb.RoundSettled, index: int, error: Ints) -> N
 
 
 def _has_coordinates(body: str) -> bool:
-    """Return whether a kind of event has coordinates in fields of its own, not in a ``Position``."""
+    """Return whether an event kind stores coordinates outside ``Position`` messages."""
     message = events_pb.Event.DESCRIPTOR.fields_by_name[body].message_type
     return any(
         ("latitude" in field.name or "longitude" in field.name)
@@ -251,7 +251,7 @@ def _has_coordinates(body: str) -> bool:
     )
 
 
-# For coordinates outside Position messages. rewrite_places finds the others in every event.
+# Rewriters for coordinates stored outside Position messages. rewrite_places handles all other coordinates.
 _REWRITE: dict[str, Callable[[PositionRewriter, events_pb.Event], None]] = require_exhaustive(
     {
         "round_settled": PositionRewriter._rewrite_round,

@@ -17,13 +17,13 @@ from dispatcher.languages.reasons import write_sentence
 from gig.v1 import people_service_pb2 as people_pb
 from gig.v1 import types_pb2 as types_pb
 
-# Fields with texts that people wrote.
+# Fields that contain user-written text.
 TEXT_FIELDS = FREE_TEXT_FIELDS | {"excluded_because"}
 REMOVED = "(removed)"
-# Fields that never leave the log. The market's secret would allow testing ids against its hashes, and the key of an
-# erased person would connect their pseudonyms. Only the market needs the hashes of tokens and devices.
+# Fields that never leave the log. The market's secret would let anyone test IDs against its hashes, and an erased
+# person's key would link their pseudonyms. Token and device hashes are needed only by the market.
 SECRETS = frozenset({"secret", "person_key", "token_hash", "device_keys"})
-# BLAKE2b takes keys of up to 64 bytes. Keys of fewer than 16 bytes could be guessed.
+# BLAKE2b accepts keys of up to 64 bytes. Keys shorter than 16 bytes could be guessed.
 MIN_KEY_BYTES = 16
 MAX_KEY_BYTES = 64
 DIGEST_BYTES = 10
@@ -34,16 +34,16 @@ class InvalidKey(ValueError):
 
 
 class Pseudonyms:
-    """Replaces the ids of people by pseudonyms, with one key."""
+    """Replaces person IDs with pseudonyms derived from a key."""
 
     def __init__(self, key: bytes) -> None:
-        """Raise InvalidKey for a key of the wrong length."""
+        """Raise InvalidKey if the key is too short or too long."""
         if not MIN_KEY_BYTES <= len(key) <= MAX_KEY_BYTES:
             raise InvalidKey(f"the key must have {MIN_KEY_BYTES} to {MAX_KEY_BYTES} bytes, not {len(key)}")
         self._key = key
 
     def pseudonym(self, person_id: str) -> str:
-        """Return the pseudonym of a person: 80 bits of BLAKE2b (RFC 7693) with the key."""
+        """Return a person's pseudonym, which is an 80-bit keyed BLAKE2b hash (RFC 7693) of their ID."""
         digest = hashlib.blake2b(person_id.encode(), key=self._key, digest_size=DIGEST_BYTES)
         return f"p-{digest.hexdigest()}"
 
@@ -53,10 +53,10 @@ class Pseudonyms:
             record.ClearField("place")  # it may be the person's home
         elif isinstance(record, types_pb.Postings):
             for transfer in record.transfers:
-                if transfer.rule:  # the reference of a payment, which an operator wrote
+                if transfer.rule:  # a payment reference entered by an operator
                     transfer.rule = REMOVED
         elif reasons.TEXT_FIELDS.get(record.DESCRIPTOR.name) in TEXT_FIELDS:
-            write_sentence(record)  # a reason can quote a person: turn it into text, which is removed below
+            write_sentence(record)  # a reason may quote a person, so render it as text, which is removed below
 
         for part in iter_submessages(record):
             self.rewrite(part)

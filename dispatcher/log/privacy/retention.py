@@ -30,23 +30,23 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
-# Events that are rewritten in one transaction.
+# The number of events rewritten per transaction.
 BATCH = 2_000
-# Names under which the progress of the stages is stored.
+# The stage names under which progress is stored.
 COARSE = "coarse"
 EXPIRED = "expired"
-# (sequence, serialized event as it was read, event)
+# (sequence number, original serialised event, parsed event)
 EventRow = tuple[int, bytes, events_pb.Event]
 
 
 @dataclass(frozen=True, slots=True)
 class Stage:
-    """One step in the rewriting of old events.
+    """One retention stage, which either coarsens or removes old positions.
 
     Attributes:
-        before_us: Events before this time are rewritten, in microseconds since the Unix epoch.
-        limit: The sequence of the last event that may be rewritten: the previous stage must come first.
-        numbers: The courier numbers by id.
+        before_us: The cutoff time, in microseconds since the Unix epoch. Earlier events are rewritten.
+        limit: The last sequence number that may be rewritten, so that this stage never overtakes the previous one.
+        numbers: Courier numbers by courier ID.
     """
 
     name: str
@@ -59,19 +59,19 @@ class Stage:
 async def apply_retention(
     pool: asyncpg.Pool, market_id: str, policy: policy_pb.PrivacyPolicy, now_us: int, numbers: Mapping[str, int]
 ) -> dict[str, int]:
-    """Rewrite the events and delete the photos that are too old by the policy.
+    """Rewrite the events and delete the proof files that have passed the policy's retention periods.
 
-    The market can continue: each batch is a transaction of its own and locks only old rows.
+    The market can keep running, because each batch is a separate transaction that locks only old rows.
 
     Args:
-        pool: The database.
-        market_id: The market.
-        policy: Says when positions are rounded and removed.
+        pool: The connection pool.
+        market_id: The market ID.
+        policy: The privacy policy, which specifies when positions are rounded and removed.
         now_us: The market time, in microseconds since the Unix epoch.
-        numbers: The courier numbers by id, of everyone who was ever online.
+        numbers: Courier numbers by courier ID, for every courier who has ever been online.
 
     Returns:
-        The number of rewritten events by stage.
+        The number of events rewritten by each stage.
     """
     counts = {}
     limit = int(await pool.fetchval(query("last_sequence"), market_id) or 0)
@@ -100,7 +100,7 @@ async def _run_stage(pool: asyncpg.Pool, market_id: str, stage: Stage) -> int:
 
 
 async def _rewrite_batch(pool: asyncpg.Pool, market_id: str, stage: Stage) -> int:
-    """Rewrite the next events, and return their number; 0 if none is old enough."""
+    """Rewrite the next batch of events and return its size, or 0 if no events are old enough."""
     async with short_transaction(pool) as connection:
         await begin_rewriting(connection, market_id)
         after, positions = await _load_progress(connection, market_id, stage.name)
@@ -127,7 +127,7 @@ async def _rewrite_batch(pool: asyncpg.Pool, market_id: str, stage: Stage) -> in
 
         await _save_progress(connection, market_id, stage.name, last_sequence, positions)
         if stage.name == COARSE:
-            # The next stage begins with the positions that are now on the log.
+            # The next stage must start from the positions that are now in the log.
             last_expired, next_positions = await _load_progress(connection, market_id, EXPIRED)
             next_positions.follow(exact_before, positions.exact_sequences, stage.rounding)
             await _save_progress(connection, market_id, EXPIRED, last_expired, next_positions)
@@ -137,7 +137,7 @@ async def _rewrite_batch(pool: asyncpg.Pool, market_id: str, stage: Stage) -> in
 
 
 async def _load_progress(database: Database, market_id: str, stage: str) -> tuple[int, LoggedPositions]:
-    """Return the last event that a stage has rewritten, and the positions on the log after it."""
+    """Return the sequence number of the last event that a stage rewrote, and the logged positions at that point."""
     row = await database.fetchrow(query("retention"), market_id, stage)
     if row is None:
         return 0, LoggedPositions()
@@ -153,7 +153,7 @@ async def _save_progress(
 async def _compensate(
     connection: Connection, market_id: str, rewriter: PositionRewriter, after: int, limit: int
 ) -> list[EventRow]:
-    """Compensate the rewritten positions in the events after the batch, and return the events that changed."""
+    """Compensate for rounding errors in the events that follow the batch, and return the events that changed."""
     changed = []
     while rewriter.pending and after < limit:
         rows = await _read_events(connection, market_id, after, min(BATCH, limit - after))
@@ -186,7 +186,7 @@ async def _read_events(connection: Connection, market_id: str, after: int, count
 
 
 async def _rewrite_jobs(connection: Connection, market_id: str, rounding: Rounding, after: int, until: int) -> None:
-    """Rewrite the table rows of the jobs that ended with these events."""
+    """Rewrite the projection rows of jobs that were last changed in this range of events."""
     rows = await connection.fetch(query("jobs_changed"), market_id, after, until)
     jobs = [(row["body"], job_pb.Job.FromString(row["body"])) for row in rows]
     for _, job in jobs:

@@ -20,7 +20,7 @@ _CHECKPOINT = re.compile(r"([!-~]+)\n([1-9][0-9]{0,17})\n([A-Za-z0-9+/]{43}=)\n(
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """The hash of the first ``size`` events of a log. ``origin``: the log's name."""
+    """The root hash of a log's first ``size`` events. ``origin`` is the log's name."""
 
     origin: str
     size: int
@@ -28,7 +28,7 @@ class Checkpoint:
 
 
 class Signer:
-    """Signs for the log with this name. ``seed``: the 32 bytes of the private key."""
+    """Signs notes and checkpoints for the log called ``name``. ``seed`` is the 32-byte private key."""
 
     def __init__(self, name: str, seed: bytes) -> None:
         self._name = name
@@ -52,7 +52,7 @@ def _key_id(name: str, public_key: bytes) -> bytes:
 
 
 def open_note(note: str, verifier_key: str) -> str:
-    """Return the text of a note. Raise ProofError unless this key has signed it. Ignore other signatures."""
+    """Return a note's text, or raise ProofError if it is not signed by this key. Other signatures are ignored."""
     text, _, signatures = note.rpartition("\n\n")
     with suppress(ValueError, InvalidSignature):
         name, key_id, encoded_key = verifier_key.split("+", 2)
@@ -69,7 +69,7 @@ def open_note(note: str, verifier_key: str) -> str:
 
 
 def open_checkpoint(note: str, verifier_key: str) -> Checkpoint:
-    """Return the content of a signed checkpoint. Raise ProofError unless it is one of this key's log."""
+    """Verify and parse a signed checkpoint. Raise ProofError unless it is a valid checkpoint of this key's log."""
     match = _CHECKPOINT.fullmatch(open_note(note, verifier_key))
     if match is None or match[1] != verifier_key.partition("+")[0]:
         raise ProofError("the signed text is not a checkpoint of this log")

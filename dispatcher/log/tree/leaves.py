@@ -30,22 +30,22 @@ from dispatcher.log.tree.checkpoints import Signer
 from dispatcher.log.tree.receipts import LEAF_HEAD, VERSION, commitment
 from gig.v1 import events_pb2 as events_pb
 
-# The number of each person, from 1, in the order in which the log first names them.
+# Maps each person's ID to a number, starting from 1 in order of first appearance in the log.
 People = dict[str, int]
 _Encoder = Callable[[Any, People], Any]
 _json = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
 def encode_event(event: events_pb.Event, people: People) -> bytes:
-    """Return the sealed fields of an event as JSON. Add each person whom it names for the first time to ``people``."""
-    # The operator of the opening events is a placeholder. It gets the number 0, even if a person has the same id.
+    """Encode an event's sealed fields as JSON, adding anyone who appears for the first time to ``people``."""
+    # The opening events have a placeholder operator. It is always number 0, even if a real person has the same ID.
     if is_opening(event):
         people = {OPENING_OPERATOR: 0}
     return _json(_encode_fields(event, people)).encode()
 
 
 def _encode_fields(record: Message, people: People) -> dict[int, Any]:
-    """Return the fields that are set, in the order of their numbers."""
+    """Encode the sealed fields that are set, in field number order."""
     fields = {}
     for descriptor, value in record.ListFields():
         if encode := _get_encoder(descriptor):
@@ -68,7 +68,7 @@ _BY_TYPE: dict[int, _Encoder] = {
 def _get_encoder(descriptor: FieldDescriptor) -> _Encoder | None:
     if descriptor in UNSEALED:
         return None
-    if descriptor.name == "party_ids":  # an erasure sorts them again, so their order must not give anybody a number
+    if descriptor.name == "party_ids":  # an erasure re-sorts these IDs, so their order must not affect the numbering
         return lambda names, people: sorted(people.get(name, 0) for name in names)
 
     encode: _Encoder = _BY_TYPE.get(descriptor.type, lambda value, _people: value)
@@ -81,7 +81,7 @@ def _get_encoder(descriptor: FieldDescriptor) -> _Encoder | None:
 
 
 def encode_pay(event: events_pb.Event) -> dict[str, str]:
-    """Return what an event adds to the statement of each person, as JSON."""
+    """Return the lines that an event adds to each person's statement, as JSON keyed by person ID."""
     kind = event.WhichOneof("body")
     if kind not in WITH_POSTINGS:
         return {}
@@ -103,7 +103,7 @@ def encode_pay(event: events_pb.Event) -> dict[str, str]:
 
 
 def build_leaf(event: events_pb.Event, chain: bytes) -> tuple[bytes, dict[str, tuple[bytes, str]]]:
-    """Return an event's leaf, and the salt and the pay of each person. ``chain``: that of LogTree after the event."""
+    """Return an event's leaf and each person's salt and pay. ``chain`` is ``LogTree.chain`` after the event."""
     salted_pay = {
         person_id: (hmac.digest(chain, b"salt %d" % index, "sha256"), pay)
         for index, (person_id, pay) in enumerate(encode_pay(event).items())
@@ -115,7 +115,7 @@ def build_leaf(event: events_pb.Event, chain: bytes) -> tuple[bytes, dict[str, t
 
 
 def derive_signer(market_id: str, secret: bytes) -> Signer:
-    """Return the signer of a market. Its key follows from the secret, so it survives a restore and a failover."""
+    """Return a market's signer. The key is derived from the market's secret, so it survives restores and failovers."""
     return Signer(f"gig-dispatch/{market_id}", hmac.digest(secret, b"checkpoints", "sha256"))
 
 
@@ -124,8 +124,8 @@ class Sealed:
     """A sealed event.
 
     Attributes:
-        hashes: Those of the subtrees that its leaf completes.
-        introduces: Whether the event names somebody new.
+        hashes: The hashes of the subtrees that the event's leaf completes.
+        introduces: Whether the event mentions someone for the first time.
     """
 
     leaf: bytes
@@ -135,12 +135,12 @@ class Sealed:
 
 @dataclass(slots=True, kw_only=True)
 class LogTree:
-    """The tree of a log's first ``size`` events.
+    """The Merkle tree over a log's first ``size`` events.
 
     Attributes:
-        chain: A running hash of these events, which include the market's secret. It keys the salts, and never leaves
-            the server.
-        signer: None until an event with the secret is added.
+        chain: A running hash of those events, one of which contains the market's secret. The salts are derived from
+            it, and it never leaves the server.
+        signer: The market's signer, or None until an event containing the secret has been added.
     """
 
     size: int = 0

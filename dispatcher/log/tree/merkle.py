@@ -14,21 +14,21 @@ HASH_BYTES = 32
 
 
 class ProofError(ValueError):
-    """A proof, a checkpoint or a receipt is not valid. The message says why."""
+    """A proof, checkpoint or receipt failed verification. The message gives the reason."""
 
 
 def leaf_hash(leaf: bytes) -> bytes:
-    """Return the hash of a subtree of one leaf."""
+    """Return the hash of a leaf node."""
     return sha256(b"\0" + leaf).digest()
 
 
 def node_hash(left: bytes, right: bytes) -> bytes:
-    """Return the hash of a subtree from those of its children."""
+    """Return the hash of an interior node, given the hashes of its children."""
     return sha256(b"\1" + left + right).digest()
 
 
 def find_peaks(tree: range) -> list[range]:
-    """Return the largest subtrees whose sizes are powers of two, from the left. Later leaves never change them."""
+    """Return the largest perfect subtrees ("peaks"), from left to right. Appending leaves never changes them."""
     if len(tree).bit_count() <= 1:
         return [tree] if tree else []
 
@@ -37,7 +37,7 @@ def find_peaks(tree: range) -> list[range]:
 
 
 def compute_root(peaks: Sequence[bytes]) -> bytes:
-    """Return the hash of a tree from the hashes of its peaks."""
+    """Compute a tree's root hash from the hashes of its peaks."""
     if not peaks:
         return sha256().digest()
     return reduce(lambda right, left: node_hash(left, right), reversed(peaks))
@@ -69,23 +69,23 @@ def _find_siblings(subtree: range, tree: range) -> list[range]:
 
 
 def inclusion_path(index: int, size: int) -> list[range]:
-    """Return the path that proves a leaf, for 0 <= ``index`` < ``size``."""
+    """Return the path for a leaf's inclusion proof. Requires 0 <= ``index`` < ``size``."""
     return _find_siblings(range(index, index + 1), range(size))
 
 
 def consistency_path(old_size: int, size: int) -> list[range]:
-    """Return the path that proves that a tree extends a smaller one. It is empty unless 0 < ``old_size`` < ``size``."""
+    """Return the path proving that a tree extends an older one. The path is empty unless 0 < old_size < size."""
     if not 0 < old_size < size:
         return []
 
     last_peak = find_peaks(range(old_size))[-1]
     siblings = _find_siblings(last_peak, range(size))
-    # If the old tree has one peak, the verifier knows its hash.
+    # If the old tree is a single peak, the verifier already has its hash.
     return [last_peak, *siblings] if last_peak.start else siblings
 
 
 def _climb(start: bytes, index: int, path: Sequence[range], proof: Sequence[bytes]) -> bytes:
-    """Return the root, given the hash of a subtree that holds leaf ``index``. Return b"" for a malformed proof."""
+    """Compute the root from the hash of a subtree containing leaf ``index``. Return b"" for a malformed proof."""
     if [len(digest) for digest in proof] != [HASH_BYTES] * len(path):
         return b""
 
@@ -96,13 +96,13 @@ def _climb(start: bytes, index: int, path: Sequence[range], proof: Sequence[byte
 
 
 def check_inclusion(leaf: bytes, index: int, size: int, root: bytes, proof: Sequence[bytes]) -> None:
-    """Raise ProofError unless the tree has this leaf at this index."""
+    """Raise ProofError unless the proof shows that the tree contains this leaf at this index."""
     if not 0 <= index < size or _climb(leaf_hash(leaf), index, inclusion_path(index, size), proof) != root:
         raise ProofError(f"the checkpoint does not include this version of event {index + 1}")
 
 
 def check_consistency(old_size: int, old_root: bytes, size: int, root: bytes, proof: Sequence[bytes]) -> None:
-    """Raise ProofError unless the tree begins with all leaves of the old tree, which has at least one."""
+    """Raise ProofError unless the proof shows that the old tree, which must not be empty, is a prefix of this one."""
     if size < old_size:
         raise ProofError(f"the log had {old_size} events, and now has only {size}")
 

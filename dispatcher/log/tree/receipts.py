@@ -12,14 +12,14 @@ from dispatcher.log.tree.checkpoints import Checkpoint, open_checkpoint, open_no
 from dispatcher.log.tree.merkle import HASH_BYTES, ProofError, check_inclusion
 from gig.v1 import log_service_pb2 as log_pb
 
-# A leaf begins with its version, its event's sequence and a digest. A commitment follows for each person with lines.
+# A leaf contains a version, the event's sequence number and a digest, then one commitment per person with pay lines.
 VERSION = 1
 LEAF_HEAD = struct.Struct(">BQ32s")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProvedLine:
-    """A line or a transfer of a statement. ``kind``: a PriceLineKind. ``account``: an Account."""
+    """A verified statement line or transfer. ``kind`` is a PriceLineKind, and ``account`` is an Account."""
 
     sequence: int
     time_us: int
@@ -32,21 +32,21 @@ class ProvedLine:
 
 
 def commitment(salt: bytes, pay: str) -> bytes:
-    """Return the salted hash by which a leaf commits to a person's pay lines without revealing them."""
+    """Return the salted hash that commits a leaf to a person's pay lines without revealing them."""
     return sha256(salt + pay.encode()).digest()
 
 
 def build_attribution(receipt: log_pb.Receipt) -> str:
-    """Return the text that the server signs to confirm that the entries of a receipt belong to its worker."""
+    """Return the message that the server signs to confirm that a receipt's entries belong to its worker."""
     digest = sha256(b"".join(commitment(entry.salt, entry.pay) for entry in receipt.entries)).digest()
     return f"gig-dispatch receipt v1\n{receipt.worker_id}\n{b64encode(digest).decode()}\n"
 
 
 def check_receipt(receipt: log_pb.Receipt) -> tuple[Checkpoint, list[ProvedLine]]:
-    """Return the checkpoint and the lines that a receipt proves under its own key.
+    """Verify a receipt against the key that it contains, and return its checkpoint and proven lines.
 
     Raises:
-        ProofError: A signature, a proof or an entry is not valid.
+        ProofError: A signature, proof or entry is invalid.
     """
     checkpoint = open_checkpoint(receipt.checkpoint, receipt.verifier_key)
     if open_note(receipt.attribution, receipt.verifier_key) != build_attribution(receipt):
@@ -73,7 +73,7 @@ def _check_entry(entry: log_pb.ReceiptEntry, checkpoint: Checkpoint) -> list[Pro
     pay = json.loads(entry.pay)
     time_us = int(pay["time_us"])
     texts = pay["job_id"], pay["review_id"], pay["currency_code"]
-    # Anybody can sign a receipt with a key of their own. Control characters could hide that key in a terminal.
+    # Anyone can sign a receipt with their own key, and could use control characters to hide that key in a terminal.
     if not "".join(texts).isprintable():
         raise ProofError(f"event {sequence} has control characters")
 

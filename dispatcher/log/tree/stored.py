@@ -10,33 +10,33 @@ from dispatcher.log.store import READ_BATCH, LogReader, run_connected
 from dispatcher.log.tree.leaves import LogTree, encode_event
 from dispatcher.log.tree.merkle import HASH_BYTES, compute_root, find_peaks
 
-# Events that one transaction seals. They take a few seconds.
+# Events sealed per transaction. A full batch takes a few seconds.
 SEAL_BATCH = 20_000
 
-# A cache, by market: the log's rewriting version, and the tree that this process has extended last. Without it, each
-# batch would read one event for every person.
+# Caches each market's log rewrite version and the tree that this process last extended. Without the cache, every
+# batch would have to read one event per person.
 _recent: dict[str, tuple[str, LogTree]] = {}
 
 
 async def fetch_last_sealed(log: LogReader) -> tuple[int, bytes]:
-    """Return the size and the chain of the stored tree."""
+    """Return the stored tree's size and chain hash."""
     row = await log.database.fetchrow(query("last_leaf"), log.market_id)
     return (row["sequence"], row["chain"]) if row else (0, LogTree().chain)
 
 
 async def fetch_chains(log: LogReader, sequences: Sequence[int]) -> dict[int, bytes]:
-    """Return the chains of sealed events, by sequence."""
+    """Return the chain hashes of the given sealed events, by sequence number."""
     rows = await log.database.fetch(query("leaves_among"), log.market_id, sequences)
     return {row["sequence"]: row["chain"] for row in rows}
 
 
 async def fetch_hashes(log: LogReader, paths: Sequence[Sequence[range]]) -> list[list[bytes]]:
-    """Return the hash of each subtree of each path. Their events must be sealed."""
+    """Return the hashes of the subtrees in each path. The events that they cover must already be sealed."""
     peaks = {subtree: find_peaks(subtree) for subtree in set().union(*paths)}
     ends = {peak.stop for subtree_peaks in peaks.values() for peak in subtree_peaks}
     rows = await log.database.fetch(query("leaves_among"), log.market_id, list(ends))
 
-    # The row of event ``end`` holds the hashes of the subtrees of 1, 2, 4, ... leaves that end with it.
+    # The row for event ``end`` stores the hashes of the subtrees of 1, 2, 4, ... leaves that end at that event.
     peak_hashes = {}
     for end, _chain, hashes in rows:
         for level in range(len(hashes) // HASH_BYTES):
@@ -49,16 +49,16 @@ async def fetch_hashes(log: LogReader, paths: Sequence[Sequence[range]]) -> list
 
 
 def seal_in_process(dsn: str, market_id: str) -> bool:
-    """Run ``seal_batch`` on a connection of its own."""
+    """Run ``seal_batch`` on a new connection. Intended for child processes."""
     return run_connected(dsn, lambda connection: seal_batch(connection, market_id))
 
 
 async def seal_batch(connection: Connection, market_id: str) -> bool:
-    """Seal the next batch of events, and return whether more may follow. Raises DamagedLog."""
+    """Seal the next batch of events and return whether there may be more. Raise DamagedLog for a bad or missing row."""
     log = LogReader(connection, market_id)
     rows = []
 
-    # Read one snapshot of the database, so that a concurrent erasure cannot show a person under both id and pseudonym.
+    # Read from a single snapshot, so that a concurrent erasure cannot show a person under both ID and pseudonym.
     async with transaction(connection, isolation="repeatable_read"):
         version = await connection.fetchval(query("rewriting_version"), market_id)
         size, chain = await fetch_last_sealed(log)
@@ -82,7 +82,7 @@ async def seal_batch(connection: Connection, market_id: str) -> bool:
 
 
 async def _load(log: LogReader, size: int, chain: bytes) -> LogTree:
-    """Return the stored tree. People get their numbers again from the events that first name them."""
+    """Load the stored tree, renumbering people from the events in which they first appear."""
     [peaks] = await fetch_hashes(log, [find_peaks(range(size))])
     tree = LogTree(size=size, chain=chain, peaks=peaks)
 
@@ -94,7 +94,7 @@ async def _load(log: LogReader, size: int, chain: bytes) -> LogTree:
 
 
 async def build_whole_tree(log: LogReader) -> LogTree:
-    """Return the tree of all events, and store nothing. ``log`` must read one snapshot of the database."""
+    """Build the tree over all events without storing it. ``log`` must read from a single database snapshot."""
     tree = await _load(log, *await fetch_last_sealed(log))
     async for event in log.read(tree.size):
         tree.add(event)

@@ -24,7 +24,7 @@ Event = events_pb.Event
 
 
 def change_recorded(state: MarketState, event: Event) -> None:
-    """Record a change that is quoted, accepted or answered. A MADE change is recorded by ``stop_changed`` instead."""
+    """Record a quoted, accepted or answered change. A MADE change is recorded by ``stop_changed`` instead."""
     change = event_body(event).change
     job = get_job_for_update(state, change.job_id, event)
     if change.state != MADE:
@@ -34,11 +34,11 @@ def change_recorded(state: MarketState, event: Event) -> None:
 
 
 def stop_changed(state: MarketState, event: Event) -> None:
-    """Replace the record of the job, and update everything that follows from its places."""
+    """Replace the stored job and update all state that depends on its stops."""
     body = event.stop_changed
     old_job = state.jobs[body.job.job_id]
     job = enter_job(state, event, body.job)
-    if old_job.HasField("money"):  # the same call may have charged a fee for ending the reservation
+    if old_job.HasField("money"):  # the same command may have charged a fee for ending the reservation
         job.money.CopyFrom(old_job.money)
 
     if body.gives_up:
@@ -54,7 +54,7 @@ def stop_changed(state: MarketState, event: Event) -> None:
         state.due.push(state.queue_time_us(job), Due.QUEUE, job.job_id)
 
     if job.job_id in state.queue:
-        return_to_queue(state, job)  # its row and its expiry follow from its stops
+        return_to_queue(state, job)  # the queue entry and expiry time depend on the stops
     if body.plan:
         courier = state.couriers[job.courier_id]
         plans.replace_plan(state, courier, body.plan)

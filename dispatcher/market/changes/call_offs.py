@@ -52,9 +52,9 @@ def call_off(
     at_us: int,
     context: Context,
 ) -> bool:
-    """Draft the return of the goods from where the courier is. Return False if no return can be added.
+    """Draft a return trip from the courier's current position, and return whether one could be added.
 
-    That is so if the goods return already, if the courier has not taken them over yet, or if no route leads back.
+    This fails if the goods are already being returned, if they are awaiting a handover, or if there is no route back.
     """
     ahead = open_stops(job)
     if is_returning(job) or ahead[FIRST].purpose == HANDOVER:
@@ -81,7 +81,7 @@ def call_off(
 
 
 def _add_return(job: job_pb.Job, short_job: job_pb.Job, at_us: int) -> job_pb.Job:
-    """Return the job with its open stops failed and with a return. ``short_job`` has the trip without them."""
+    """Return a copy of the job with its open stops failed and a return added. ``short_job`` omits those stops."""
     new_job = with_route(job, [*get_route(job), build_return_stop(job)])
     for stop in open_stops(new_job)[:LAST]:
         end_stop(new_job, stop, timestamp(at_us), failed=True)
@@ -96,10 +96,10 @@ def _add_return(job: job_pb.Job, short_job: job_pb.Job, at_us: int) -> job_pb.Jo
 
 
 def _set_prices(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, short_job: job_pb.Job) -> None:
-    """Set the prices of a job that is called off, in place.
+    """Set the fare and pay on ``new_job``, which has been called off.
 
-    The client pays for the doors that were reached. At fault, they pay for the trip so far and the return, and at least
-    the cancellation fee. The accepted pay stays. If an operator sends the courier back, it rises with a longer trip.
+    The client pays for the stops reached or, if at fault, for the trip so far plus the return (at least the
+    cancellation fee). The courier keeps the accepted pay, or earns more if an operator's call-off lengthens the trip.
     """
     fare = sum(line.minor_units for line in prorate_fare(job, measure_served_part(state, job)))
     if new_job.follow_up.fault == job_pb.FAULT_CLIENT:

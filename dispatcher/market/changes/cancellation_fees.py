@@ -22,7 +22,7 @@ from gig.v1 import types_pb2 as types_pb
 
 
 def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> cancellation.Finding:
-    """Return who is at fault if the client cancels a job now."""
+    """Determine who would be at fault if the client cancelled the job now."""
     if is_late(state, job, now_us):
         return cancellation.RESERVED
 
@@ -31,7 +31,7 @@ def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> canc
     pickup_eta_us = expected_us(job, FIRST, plan) or None
     booked_us = state.patience[job.job_id].until_us if job.is_booking else None
     if booked_us is None and job.kind == types_pb.JOB_KIND_RIDE and job.HasField("promise_time"):
-        booked_us = timestamp_us(job.promise_time)  # nobody has to wait for a pickup after their promised arrival
+        booked_us = timestamp_us(job.promise_time)  # riders need not wait for a pickup past their promised arrival time
 
     delay_us = estimate_pickup_delay_us(state, job, now_us)
     finding = cancellation.judge_client_cancellation(job, pickup_eta_us, policy.jobs, now_us, booked_us, delay_us)
@@ -42,9 +42,9 @@ def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> canc
 def build_cancellation_postings(
     state: MarketState, job: job_pb.Job, row: policy_pb.CancellationRow | None, at_us: int
 ) -> types_pb.Postings | None:
-    """Return the postings of a row of the cancellation table, for a job that a courier holds.
+    """Return the postings for cancelling an assigned job under ``row`` of the cancellation table, or None.
 
-    A courier who has waited at the pickup gets at least the pay for that time. The platform adds what is missing.
+    A courier who has waited at the pickup earns at least the waiting pay. The platform tops up any shortfall.
     """
     postings = journal.build_cancellation_postings(job, job.courier_id, row) or types_pb.Postings()
     policy = state.get_job_policy(job)
@@ -66,7 +66,7 @@ def build_cancellation_postings(
 
 
 def build_postponement_fee(state: MarketState, job: job_pb.Job, now_us: int) -> types_pb.Postings | None:
-    """Return the postings of a client's change that takes a job from its courier: those of a cancellation."""
+    """Return the postings for a postponement that releases the courier, which is charged like a cancellation."""
     finding = judge_cancellation(state, job, now_us)
     row = cancellation.find_terms(state.get_job_policy(job).cancellations, job, job_pb.ACTOR_CLIENT, finding)
     return build_cancellation_postings(state, job, row, now_us)

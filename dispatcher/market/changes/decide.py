@@ -71,8 +71,8 @@ from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.transparency_service_pb2 import INTERVENTION_KIND_EDIT_JOB
 from gig.v1.types_pb2 import REASON_CODE_POSTPONED, Postings, Price, Reason
 
-# How each broken constraint is described to a client. The delay is rounded up to a minute, because the client could
-# otherwise compute where the courier was.
+# How each violated constraint is described to a client. Delays are rounded up to whole minutes, because the client
+# could otherwise work out the courier's position.
 _DELAY_TEXTS = {
     "latest": "would be served {} too late",
     "promise": "would be served {} too late",
@@ -81,14 +81,14 @@ _DELAY_TEXTS = {
 
 POSTPONED = Reason(code=REASON_CODE_POSTPONED)
 BY_CLIENT = "the client changed the job"
-# A courier drives on while people decide. Quoted prices hold while new ones differ by at most this much driving.
+# The courier keeps moving, so a quote stays valid while its prices drift by no more than the cost of this much driving.
 SLACK_KM = 1
 SLACK_MINUTES = 2
 
 
 @decides(QuoteChangeRequest)
 def quote_change(state: MarketState, request: QuoteChangeRequest, context: Context) -> str:
-    """Price a change, and find out what prevents it. Nothing changes yet."""
+    """Price a change and list any obstacles to it, without applying it."""
     now_us = context.now_us
     job = _get_changeable_job(state, request.job_id, request.client_id)
     position = context.live.seen(job.courier_id)
@@ -123,7 +123,7 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
     del change.stops[:]
     change.stops.extend(get_route(new_job))
     for stop in change.stops:
-        stop.ClearField("reason")  # a quote names no courier, so erasing the courier would miss this text
+        stop.ClearField("reason")  # a quote has no courier ID, so erasing the courier would miss this text
 
     change.before.CopyFrom(build_terms(job, plan_after_change(state, job, visible_position, now_us)))
     change.after.CopyFrom(build_terms(new_job, plan))
@@ -150,7 +150,7 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
 
 @decides(ChangeJobRequest)
 def change_job(state: MarketState, request: ChangeJobRequest, context: Context) -> str:
-    """Accept a quoted change. It comes into force now, or the courier is asked first."""
+    """Accept a quoted change, which takes effect immediately unless the courier has to agree first."""
     now_us = context.now_us
     job = _get_changeable_job(state, request.job_id, request.client_id)
     position = context.live.seen(job.courier_id)
@@ -193,14 +193,14 @@ def change_job(state: MarketState, request: ChangeJobRequest, context: Context) 
 
 
 def _needs_answer(job: job_pb.Job, edit: Edit) -> bool:
-    """Return whether a client's change needs the consent of the courier. One who is paid by the hour is not asked."""
+    """Return whether a client's change needs the courier's consent. Hourly couriers are never asked."""
     return job.state in lifecycle.HELD and not (edit.is_minor or job.paid_by_hour)
 
 
 def _draft_intervention(
     state: MarketState, edit: Edit, plan: Plan | None, delays: list[str], request: ChangeJobRequest, context: Context
 ) -> None:
-    """Draft an operator's change with its record. Raise WrongState for ``delays`` that the request does not accept."""
+    """Draft an operator's change as an intervention. Raise WrongState if it causes delays without ``accept_late``."""
     job = state.jobs[request.job_id]
     new_job = edit.job
     if delays and not request.accept_late:
@@ -224,7 +224,7 @@ def _draft_intervention(
 
 @decides(AnswerChangeRequest)
 def answer_change(state: MarketState, request: AnswerChangeRequest, context: Context) -> str:
-    """Accept or decline a change for the courier. If it has become impossible, it is withdrawn instead."""
+    """Record the courier's answer to a change. An accepted change that is no longer possible is withdrawn instead."""
     answer = request.answer
     job = get_held_job(state, answer.job_id, request.courier_id)
     position = context.live.seen(job.courier_id)
@@ -243,7 +243,7 @@ def answer_change(state: MarketState, request: AnswerChangeRequest, context: Con
     if obstacles := _find_obstacles(state, edit, plan, context.now_us):
         draft_outcome(job, WITHDRAWN, "; ".join(obstacles), context)
     else:
-        # The client has agreed to the quoted fee only, although the grace period may have ended since.
+        # The client agreed only to the quoted fee, even if the grace period has since ended.
         is_agreed = _compute_fee_amount(state, edit, context.now_us) <= job.change.cancellation_fee_minor_units
         fee = _build_late_fee(state, edit, context.now_us) if is_agreed else None
         edit.job.change.CopyFrom(draft_outcome(job, MADE, "", context))
@@ -258,7 +258,7 @@ def _check_and_edit(
     visible_position: commands.PositionUpdate | None,
     now_us: int,
 ) -> tuple[Edit, Plan | None]:
-    """Check and price a new or a quoted change. Return the changed job, and the plan of its courier."""
+    """Validate and price a new or quoted change. Return the edited job and its courier's plan."""
     job = release_if_postponed(state, job, change.stops, now_us)
     if job.follow_up.called_off_by and change.stops[LAST].purpose != RETURN:
         job = resume(job)
@@ -276,7 +276,7 @@ def _check_and_edit(
         may_leave_map=change.by_operator,
     )
 
-    # After an operator's change, a job can keep its surge only for the accepted pay. That surge prices no new trip.
+    # An operator's change may retain the job's surge just to preserve the accepted pay. Don't apply it to the new trip.
     keeps_surge = change.by_operator and 0 < job.surge.multiplier_percent == change.after.surge.multiplier_percent
     surge = get_applied_surge(change.after) if is_quoted and not keeps_surge else None
     edit = edit_job(state, job, change.stops, visible_position, now_us, surge=surge, attributes=attributes)
@@ -297,10 +297,10 @@ def _check_and_edit(
 def _rebuild_quoted_edit(
     state: MarketState, job: job_pb.Job, position: commands.PositionUpdate | None, now_us: int
 ) -> tuple[Edit, Plan | None]:
-    """Check and price the job's open change again. Return it at the quoted prices, with the courier's plan.
+    """Revalidate and reprice the job's open change. Return the edit at the quoted prices, and the courier's plan.
 
     Raises:
-        WrongState: The change is no longer allowed, or its prices no longer hold.
+        WrongState: The change is no longer allowed, or the quoted prices are no longer valid.
     """
     change = job.change
     visible_position = disclose_to_client(state, job, position)
@@ -316,7 +316,7 @@ def _rebuild_quoted_edit(
     pay = _update_quoted_price(job.pay, change.before.pay, change.after.pay)
     edit.job.trip_source = max(edit.job.trip_source, change.after.trip_source)
 
-    # Accept any difference if the router was unavailable, because the prices may rest on different measurements.
+    # Accept any difference if the router was unavailable, because the prices may be based on different measurements.
     is_near = _is_near(fare, edit.job.fare, fare_rates) and _is_near(pay, edit.job.pay, pay_rates)
     if not (is_near or lacked_router(state.roads, edit.job)):
         text = "the courier's route is no longer the one that was priced: ask for a new price"
@@ -329,7 +329,7 @@ def _rebuild_quoted_edit(
 
 
 def _update_quoted_price(current_price: Price, before: Price, after: Price) -> Price:
-    """Return the price ``after`` with the lines for waiting since the quote."""
+    """Return the quoted price ``after`` plus any waiting charges added since the quote."""
     price = copy_message(after)
     for line in current_price.lines[len(before.lines) :]:
         append_line(price, line)
@@ -342,7 +342,7 @@ def _is_near(quoted_price: Price, new_price: Price, rates: Rates) -> bool:
 
 
 def _build_late_fee(state: MarketState, edit: Edit, now_us: int) -> Postings | None:
-    """Return the postings of a client's change that ends a reservation late or releases the courier, or None."""
+    """Return the fee postings if a client's change ends a reservation late or releases the courier, otherwise None."""
     job = state.jobs[edit.job.job_id]
     if job.state in lifecycle.HELD and edit.job.state not in lifecycle.HELD:
         return build_postponement_fee(state, job, now_us)
@@ -357,12 +357,12 @@ def _compute_fee_amount(state: MarketState, edit: Edit, now_us: int) -> int:
 
 
 def time_out_change(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -> None:
-    """End a change that the courier has not answered in time."""
+    """Close a change that the courier did not answer in time."""
     draft_outcome(state.jobs[job_id], TIMED_OUT, "the courier did not answer in time", drafts)
 
 
 def _get_changeable_job(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
-    """Return a job of the client that is placed and has not ended. Raise NotFound, NotYours or WrongState."""
+    """Return the client's job if it has been placed and has not ended, or raise NotFound, NotYours or WrongState."""
     job = lifecycle.without_offer(get_client_job(state, job_id, client_id))
     if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can change only jobs that are in progress"
@@ -373,7 +373,7 @@ def _get_changeable_job(state: MarketState, job_id: str, client_id: str) -> job_
 def _get_open_change(
     job: job_pb.Job, change_id: str, expected: job_pb.JobChangeState.ValueType, now_us: int
 ) -> job_pb.JobChange:
-    """Return the job's change if it is in the ``expected`` state and has not expired. Raise NotFound or WrongState."""
+    """Return the job's change if it is unexpired and in the ``expected`` state, or raise NotFound or WrongState."""
     change = job.change
     if change.change_id != change_id or (change.state == QUOTED and expected == ASKED):
         text = f"job {job.job_id!r} has no such change: a newer one has replaced it, or the job has changed since"
@@ -422,7 +422,7 @@ def build_terms(job: job_pb.Job, plan: Plan | None) -> job_pb.JobTerms:
 def draft_outcome(
     job: job_pb.Job, outcome: job_pb.JobChangeState.ValueType, reason: str, drafts: Drafts
 ) -> job_pb.JobChange:
-    """Draft the end of a change that the courier was asked about, and return the change."""
+    """Draft the outcome of a change that was put to the courier, and return the closed change."""
     event = drafts.add()
     body = event.change_answered
     body.client_id = job.client_id
@@ -441,17 +441,17 @@ def draft_edit(
     drafts: Drafts,
     fee: Postings | None = None,
 ) -> None:
-    """Draft the event that puts a changed job and its courier's ``plan`` into effect.
+    """Draft the events that put an edited job and its courier's new plan into effect.
 
-    The job's open offers are withdrawn first. Unless the change is minor, a reservation ends too, except that of a
-    courier who is paid by the hour.
+    The job's open offers are withdrawn first. Any reservation also ends, unless the change is minor or the job is
+    reserved by an hourly courier.
 
     Args:
         state: The market's state.
-        edit: The changed job.
-        plan: The courier's new plan. If None, a job that has a courier is released.
-        position: The courier's newest position, if known.
-        reason: The reason to give for withdrawn offers and an ended reservation.
+        edit: The edited job.
+        plan: The courier's new plan. If None, an assigned job is released from its courier.
+        position: The courier's latest position, if known.
+        reason: The reason given for withdrawing offers or ending the reservation.
         drafts: Receives the events.
         fee: The postings for ending the reservation late or for releasing the courier, if any.
     """
@@ -485,7 +485,7 @@ def draft_edit(
             event.job.state = lifecycle.SCHEDULED
             event.job.ClearField("queue_time")
         else:
-            # The longest wait counts from now, also for a job that was in the queue.
+            # Restart the maximum wait from now, even if the job was already queued.
             drafts.add(job_queued=events_pb.JobQueued(job_id=job.job_id))
 
 
@@ -493,7 +493,7 @@ def draft_edit(
 
 
 def _find_obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> dict[str, bool]:
-    """Return a sentence for each promise or limit that a change breaks, and whether it is only a delay."""
+    """Describe each promise or limit that a change would break, mapping the message to whether it is only a delay."""
     new_job = edit.job
     if plan is None:
         is_late_anyway = compute_min_delay_us(state, state.jobs[new_job.job_id], now_us) > 0
@@ -508,7 +508,7 @@ def _find_obstacles(state: MarketState, edit: Edit, plan: Plan | None, now_us: i
 
     obstacles = {}
     for violation in plan.violations:
-        # The client's own job may be delayed by a corrected address, or by the longer ride that they asked for.
+        # Allow delays to the client's own job that come from an address correction or the longer ride they asked for.
         if violation.job_id == new_job.job_id and (edit.is_minor or violation.constraint == "ride"):
             continue
         obstacles[_describe_violation(new_job, violation)] = violation.constraint in (*_DELAY_TEXTS, "reserved")

@@ -38,14 +38,14 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import QuoteChangeRequest
 
-# The fields of QuoteChangeRequest for the first and the last stop.
+# The QuoteChangeRequest fields for the first and last stops.
 _END_STOP_FIELDS: dict[int, Literal["pickup", "dropoff"]] = {FIRST: "pickup", LAST: "dropoff"}
 
 
 def build_requested_change(
     state: MarketState, job: job_pb.Job, request: QuoteChangeRequest, now_us: int
 ) -> job_pb.JobChange:
-    """Return the stops and attributes that a request asks for. Raise InvalidField if nothing changes."""
+    """Build a change with the requested stops and attributes. Raise InvalidField if nothing would change."""
     change = job_pb.JobChange(waive_higher_fare=request.waive_higher_fare)
     if request.HasField("spec"):
         new_job = _build_requested_job(state, job, request.spec)
@@ -66,7 +66,7 @@ def build_requested_change(
     if stops[LAST].purpose == RETURN and stops[_get_list_start(job) : LAST] and not find_unretried_stops(stops):
         stops.pop()  # nothing is left to return
     if job.stops[FIRST].HasField("after") and find_booked_time(job.kind, stops) is None:
-        set_time(stops[FIRST].after, now_us)  # without its booked time, the job is wanted now
+        set_time(stops[FIRST].after, now_us)  # removing the booked time makes the job due now
     if job.state == lifecycle.PICKED_UP:
         _keep_past_wait(job, stops, now_us)
 
@@ -82,7 +82,7 @@ def build_requested_change(
 
 
 def _build_requested_job(state: MarketState, job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
-    """Convert ``spec`` into a job. Raise InvalidField if it differs from ``job`` in a field that must stay."""
+    """Convert ``spec`` into a job. Raise InvalidField if it differs from ``job`` in a field that cannot change."""
     new_job = fill_order(job_pb.Job(goods=job.goods), spec)
     new_job.vendor_id = spec.vendor_id or job.vendor_id
     if job.kind == types_pb.JOB_KIND_DELIVERY and spec.goods not in (types_pb.GOODS_UNSPECIFIED, job.goods):
@@ -98,7 +98,7 @@ def _build_requested_job(state: MarketState, job: job_pb.Job, spec: job_pb.JobSp
 
 
 def _build_route_from_spec(state: MarketState, job: job_pb.Job, new_job: job_pb.Job) -> list[job_pb.JobStop]:
-    """Return the route of a job, updated wherever the JobSpec of ``new_job`` differs from its own."""
+    """Return the job's route, updated wherever the JobSpecs of ``job`` and ``new_job`` differ."""
     route = get_route(job)
     current_stops = get_ordered_stops(job)
     old_spec_stops = fill_order(job_pb.Job(), to_job_spec(job)).stops
@@ -106,7 +106,7 @@ def _build_route_from_spec(state: MarketState, job: job_pb.Job, new_job: job_pb.
     new_stops = new_job.stops[1:LAST]
 
     matches = _match_stops(state, old_spec_stops[1:LAST], new_stops)
-    if len(new_stops) == len(old_stops):  # another address at the same index in the list is a correction
+    if len(new_stops) == len(old_stops):  # treat a different address at the same index as a correction
         corrections = {index: index for index in range(len(new_stops)) if index not in matches.values()}
         matches = corrections | matches
 
@@ -117,7 +117,7 @@ def _build_route_from_spec(state: MarketState, job: job_pb.Job, new_job: job_pb.
         else:
             middle_stops.append(job_pb.JobStop(purpose=BETWEEN, **get_order_fields(stop)))
 
-    # The new middle stops take the slots of the old ones. Any extra ones come just before the last stop.
+    # The new intermediate stops fill the slots of the old ones. Any extra stops go just before the last stop.
     stops = []
     for stop in route[:LAST]:
         if stop.purpose != BETWEEN:
@@ -140,7 +140,7 @@ def _build_route_from_spec(state: MarketState, job: job_pb.Job, new_job: job_pb.
 
 
 def _update_stop(job: job_pb.Job, stops: list[job_pb.JobStop], stop: job_pb.JobStop, fields: dict[str, Any]) -> None:
-    """Give one of the ``stops`` other ``fields``, in place; None removes one. A failed stop gets a second attempt."""
+    """Update ``stop`` within ``stops``, clearing fields set to None. For a failed stop, add a second attempt."""
     has_failed = stop.state == job_pb.STOP_STATE_FAILED
     new_stop = build_second_attempt(stop) if has_failed else copy_message(stop)
     if stop.purpose == SECOND_ATTEMPT and "place" in fields:
@@ -150,7 +150,7 @@ def _update_stop(job: job_pb.Job, stops: list[job_pb.JobStop], stop: job_pb.JobS
 
     if not has_failed:
         stops[stops.index(stop)] = new_stop
-    elif stop == get_dropoff(job):  # it comes last, and the policy adds the return again if goods are left
+    elif stop == get_dropoff(job):  # the drop-off goes last; the policy adds the return again if goods remain
         stops[:] = [other for other in stops if other.purpose != RETURN]
         stops.append(new_stop)
     else:
@@ -158,7 +158,7 @@ def _update_stop(job: job_pb.Job, stops: list[job_pb.JobStop], stop: job_pb.JobS
 
 
 def _build_route_from_fields(state: MarketState, job: job_pb.Job, request: QuoteChangeRequest) -> list[job_pb.JobStop]:
-    """Return the route with the pickup, stops and drop-off of a request. Raise InvalidField for too many stops."""
+    """Return the route with the request's pickup, stops and drop-off. Raise InvalidField if it has too many stops."""
     stops = get_route(copy_message(job))
     list_start = _get_list_start(job)
     if request.HasField("dropoff") and is_returning(job) and get_dropoff(job).state == job_pb.STOP_STATE_FAILED:
@@ -191,7 +191,7 @@ def _build_route_from_fields(state: MarketState, job: job_pb.Job, request: Quote
 
 
 def _keep_past_wait(job: job_pb.Job, stops: list[job_pb.JobStop], now_us: int) -> None:
-    """If a change cuts short a wait for a window, start the next stop's window now, so that the wait stays paid."""
+    """If a change cuts short the wait for a time window, open the next stop's window now so the wait is still paid."""
     next_index = count_passed_stops(job)
     old_us = max(timestamp_us(stop.after) for stop in get_route(job)[next_index:])
     new_us = max(timestamp_us(stop.after) for stop in stops[next_index:])
@@ -200,7 +200,7 @@ def _keep_past_wait(job: job_pb.Job, stops: list[job_pb.JobStop], now_us: int) -
 
 
 def _get_list_start(job: job_pb.Job) -> int:
-    """Return the index in the route at which a request's list ``stops`` begins: after the pickup and passed stops."""
+    """Return the route index where a request's ``stops`` list starts, after the pickup and any passed stops."""
     return max(count_passed_stops(job), 1)
 
 
@@ -215,14 +215,14 @@ def merge_stop(
     *,
     replace: bool,
 ) -> job_pb.JobStop:
-    """Return a stop with the fields of ``update``. With ``replace``, remove the others that a request can set."""
+    """Merge ``update`` into a copy of a stop. With ``replace``, also clear the optional fields that it omits."""
     stop = copy_message(old_stop)
     fields = get_order_fields(update)
     replaced_names = update.DESCRIPTOR.fields_by_name if replace else fields.keys() - {"details"}
     clear_fields(stop, [name for name in replaced_names if name != "place" or name in fields])
     stop.MergeFrom(job_pb.JobStop(**fields))
 
-    # The label of a place that is far away would mislead the courier.
+    # Keep the old label only if the new place is close by, since it would otherwise mislead the courier.
     if not (replace or stop.place.label) and measure_distance_m(state, old_stop, stop) <= MAX_CORRECTION_M:
         stop.place.label = old_stop.place.label
     return stop
@@ -231,10 +231,10 @@ def merge_stop(
 def _match_stops(
     state: MarketState, old_stops: Sequence[job_pb.JobStop], new_stops: Sequence[job_pb.Stop | job_pb.JobStop]
 ) -> dict[int, int]:
-    """Map indexes of ``new_stops`` to those of the same stops in ``old_stops``.
+    """Map each index in ``new_stops`` to the index of the same stop in ``old_stops``, if there is one.
 
-    Requested stops have no ids. Two stops are the same if they share their position or their contact, or if they are
-    close and the request names no other contact. The most similar ones are matched first.
+    Requested stops have no IDs, so two stops match if they have the same position or contact, or if they are close
+    together and their contacts do not conflict. The most similar pairs are matched first.
     """
     pairs = []
     for new_index, new in enumerate(new_stops):
@@ -264,7 +264,7 @@ def _match_stops(
 def use_request_field_names(
     job: job_pb.Job, route: Sequence[job_pb.JobStop], request: QuoteChangeRequest
 ) -> Iterator[None]:
-    """Translate the JobSpec paths in InvalidField errors into the fields of the request."""
+    """Rewrite JobSpec paths in InvalidField errors to refer to the request's own fields."""
     try:
         yield
     except InvalidField as error:

@@ -36,13 +36,13 @@ BY_DRIVER = "the driver has priced the ride again"
 
 @decides(RepriceRideRequest)
 def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Context) -> str:
-    """Move the drop-off of a ride to where its driver is, or set its fare to the taximeter's amount, or both.
+    """Move a ride's drop-off to the driver's position, set its fare to the taximeter amount, or both.
 
-    If the ride is no longer assigned to its driver, the request waits for an operator.
+    If the ride is no longer assigned to this driver, the request is kept for an operator to decide.
 
     Raises:
-        InvalidField: The request asks for neither, or the job is no ride.
-        WrongState: The rider is not in the car, the market has no taximeters, or the ride cannot end here.
+        InvalidField: Neither change is requested, or the job is not a ride.
+        WrongState: The rider is not in the car, the market does not use taximeters, or the ride cannot end here.
     """
     has_meter = request.HasField("meter_minor_units")
     try:
@@ -85,7 +85,7 @@ def _check_request(state: MarketState, job: job_pb.Job, request: RepriceRideRequ
 
 
 def check_taximeter(state: MarketState, job: job_pb.Job) -> None:
-    """Raise WrongState unless the policy that priced a job has taximeters, and the job has no agreed price."""
+    """Raise WrongState if the job has an agreed price or was priced under a policy without taximeters."""
     if job.has_agreed_fare:
         raise WrongState("NO_TAXIMETER", "this ride has an agreed price, so no taximeter applies", job_id=job.job_id)
     if not state.get_job_policy(job).payments.taximeter:
@@ -93,9 +93,9 @@ def check_taximeter(state: MarketState, job: job_pb.Job) -> None:
 
 
 def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | None, now_us: int) -> job_pb.Job:
-    """Return the job with its drop-off at the driver's position, and without the stops that they have not reached.
+    """Return the job with its drop-off moved to the driver's position and any unreached stops removed.
 
-    The priced trip follows the ordered route to where the car came nearest to its next stop, and goes on from there.
+    The trip is priced along the ordered route up to the car's closest approach to the next stop, then to the new end.
     """
     *behind, next_stop = get_route(job)[: count_passed_stops(job) + 1]
     left_us = max(timestamp_us(stop.end_time) for stop in behind)
@@ -110,7 +110,7 @@ def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | No
     if next_stop is job.stops[LAST] and measure_distance_m(state, next_stop, dropoff) <= MAX_CORRECTION_M:
         return job
 
-    # Each further end would add a leg to the price, of which positions need to show only the last one.
+    # Ending the ride repeatedly would add a priced leg each time, and only the last is checked against GPS data.
     if job.HasField("end_here_minor_units"):
         text = "this ride has ended elsewhere already: ask an operator to move the drop-off"
         raise WrongState("ENDED_ALREADY", text, job_id=job.job_id)
@@ -122,7 +122,7 @@ def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | No
         text = f"this place {error.description}: ask an operator to move the drop-off"
         raise WrongState(error.reason, text, job_id=job.job_id) from error
 
-    # A flat fare covers a shorter trip, also to a place outside its zone.
+    # A flat fare also covers a shorter trip, even if it ends outside the fare's zone.
     if is_flat(job.fare.lines) and new_job.trip_distance_metres <= job.trip_distance_metres:
         new_job.fare.CopyFrom(copy_cheapest(job.fare, new_job.fare))
         new_job.pay.CopyFrom(copy_cheapest(job.pay, new_job.pay))
@@ -132,7 +132,7 @@ def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | No
 
 
 def _draft_decision(job: job_pb.Job, new_job: job_pb.Job, context: Context) -> job_pb.JobChange:
-    """Draft the record of the change, which is the decision that the client can contest. Return the change."""
+    """Draft the change as a decision that the client can contest, and return the change."""
     event = context.add()
     body = event.change_answered
     body.client_id = job.client_id

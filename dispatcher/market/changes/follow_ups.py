@@ -61,21 +61,21 @@ from gig.v1 import types_pb2 as types_pb
 from gig.v1.types_pb2 import Reason
 from matching.loads import LOAD_FIELDS
 
-# A courier can correct an address by this many metres. The client would pay for a return from further away.
+# How far a courier may move an address. Without a limit, the client could be charged for a much longer return.
 MAX_COURIER_CORRECTION_M = 2000
-# A choice that is reported later than this is priced from the last stop, because the courier has moved on since.
+# A choice reported later than this is priced from the previous stop, because the courier has since moved on.
 LATE_CHOICE_US = 60 * SECOND
 
-# --- By the policy
+# --- Follow-ups chosen by the policy
 
 
 def may_follow_up(job: job_pb.Job) -> bool:
-    """Return whether a job goes on after its last stop if goods are left."""
+    """Return whether a job can continue past its last stop if goods remain undelivered."""
     return lifecycle.has_goods_aboard(job) and not is_returning(job)
 
 
 def explain_return(job: job_pb.Job) -> Reason:
-    """Return why the goods of a job were not delivered."""
+    """Return the reason why a job's goods were not delivered."""
     if job.follow_up.called_off_by:
         return Reason(code=types_pb.REASON_CODE_CALLED_OFF)
     if any(stop.nobody_there for stop in job.stops):
@@ -86,9 +86,9 @@ def explain_return(job: job_pb.Job) -> Reason:
 def draft_follow_up(
     state: MarketState, job: job_pb.Job, report: events_pb.StopReported, at_us: int, drafts: Drafts
 ) -> bool:
-    """Draft the ``report`` about the last stop, and the job with further stops. Return whether there are any.
+    """Draft the last stop's ``report`` and add follow-up stops to the job. Return whether any were added.
 
-    There are none if all goods are delivered, or if the market cannot serve the longer trip.
+    Nothing is drafted if all goods were delivered, or if the market cannot serve the longer trip.
     """
     missed_stops = _find_missed_stops(get_route(job))
     has_failed = report.step == courier_pb.PROGRESS_STEP_FAILED
@@ -100,9 +100,9 @@ def draft_follow_up(
     route = get_route(old_job)
     reach_last_stop(old_job, timestamp(at_us))
     add_waiting(old_job, report)
-    last_stop.ClearField("arrive_time")  # otherwise its leg would count as passed, and again as driven
+    last_stop.ClearField("arrive_time")  # otherwise its leg would be counted twice, as passed and as driven
 
-    # The last stop unloads all that is aboard, except for the goods of missed stops.
+    # Everything on board is unloaded at the last stop, except the goods for missed stops.
     last_stop.unloaded.Clear()
     for name, change in zip(LOAD_FIELDS, compute_load_changes(job)[LAST], strict=True):
         other_goods = sum(getattr(stop.unloaded, name) for stop in missed_stops)
@@ -144,12 +144,12 @@ def draft_follow_up(
 
 
 def _find_missed_stops(route: Sequence[job_pb.JobStop]) -> list[job_pb.JobStop]:
-    """Return the stops whose goods are still aboard. Stops that only load have none."""
+    """Return the failed stops whose goods are still on board, which excludes stops that only load goods."""
     return [stop for stop in find_unretried_stops(route) if stop.unloaded.ByteSize() or not stop.loaded.ByteSize()]
 
 
 def _build_second_attempts(state: MarketState, job: job_pb.Job, missed: list[job_pb.JobStop]) -> list[job_pb.JobStop]:
-    """Return a second attempt at each ``missed`` stop that has had none, if the policy asks for them."""
+    """Return a second attempt for each ``missed`` stop that has not had one, if the policy calls for them."""
     if state.get_job_policy(job).jobs.nobody_there.follow_up != job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT:
         return []
 
@@ -160,14 +160,14 @@ def _build_second_attempts(state: MarketState, job: job_pb.Job, missed: list[job
     for stop in attempts:
         stop.ClearField("loaded")
 
-    middle_stop_count = len(get_route(job)) + len(attempts) - 2  # without the first and the last stop
+    middle_stop_count = len(get_route(job)) + len(attempts) - 2  # excluding the first and last stops
     if len(attempts) == 1 or middle_stop_count <= MAX_STOPS:
         return attempts
     return []
 
 
 def build_return_stop(job: job_pb.Job) -> job_pb.JobStop:
-    """Return a new return stop: at the address of the job's latest return if it had one, or else at the pickup."""
+    """Build a return stop at the address of the job's latest return, or at the pickup if there was none."""
     for stop in reversed(job.stops):
         if stop.purpose == RETURN:
             return _build_return_to(stop)
@@ -178,7 +178,7 @@ def _build_return_to(stop: job_pb.JobStop) -> job_pb.JobStop:
     return job_pb.JobStop(purpose=RETURN, place=stop.place, details=stop.details if stop.HasField("details") else None)
 
 
-# --- By the courier or an operator
+# --- Follow-ups chosen by the courier or an operator
 
 
 def choose_follow_up(
@@ -190,17 +190,17 @@ def choose_follow_up(
     at_us: int,
     context: Context,
 ) -> None:
-    """Draft the job after a person has chosen to try a stop again or to return the goods.
+    """Draft the job's new stops after someone chooses to retry a stop or return the goods.
 
-    The fare cannot rise, except by the usual price of a return to the pickup. If the courier chooses, the same limit
-    applies to the pay. If an operator chooses, the pay follows the new trip.
+    The fare cannot rise, except by the usual price of a return to the pickup. The same cap applies to the pay if the
+    courier made the choice. If an operator made it, the pay is calculated from the new trip.
 
     Args:
         state: The market's state.
         job: The job before the choice.
-        stop: The stop to try again. A return ignores it.
-        choice: The step TRY_AGAIN or RETURN, with an optional new place.
-        by: Who chooses: the courier or an operator.
+        stop: The stop to retry. Ignored for a return.
+        choice: A TRY_AGAIN or RETURN step, optionally with a new place.
+        by: Who made the choice: the courier or an operator.
         at_us: When the choice was made, in market time.
         context: Receives the events.
 
@@ -261,7 +261,7 @@ def choose_follow_up(
 
 
 def price_without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, context: Context) -> job_pb.Job | None:
-    """Return the job priced as a trip that ends where its courier is, if only follow-ups lie ahead. Otherwise None."""
+    """Return the job priced as if it ended at the courier's position, or None unless only follow-ups remain."""
     route = get_route(job)
     next_index = count_passed_stops(job)
     if not are_follow_ups(route[next_index:]) or route[LAST].HasField("arrive_time") or job.follow_up.called_off_by:
@@ -269,10 +269,10 @@ def price_without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, co
 
     current_job, paused_us = _convert_pause_to_service(job, next_index, at_us)
     position = get_pricing_position(state, job, at_us, context)
-    end = job_pb.JobStop(purpose=RETURN, is_chosen=True)  # a chosen stop has no fee
+    end = job_pb.JobStop(purpose=RETURN, is_chosen=True)  # manually chosen stops carry no fee
     end.place.position.latitude, end.place.position.longitude = find_courier_position(state, job, position)
 
-    with suppress(InvalidField):  # a job can end even where no route leads
+    with suppress(InvalidField):  # the job must be able to end even if there is no route to this position
         shortened_job = _price_route(
             state, current_job, route[:next_index], [end], pause_us=paused_us, position=position, now_us=context.now_us
         )
@@ -282,16 +282,16 @@ def price_without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, co
 
 
 def get_pricing_position(state: MarketState, job: job_pb.Job, at_us: int, context: Context) -> PositionUpdate | None:
-    """Return the position from which a choice at ``at_us`` is priced, or None for the last stop."""
+    """Return the position from which to price a choice made at ``at_us``, or None to price from the previous stop."""
     if at_us < context.now_us - LATE_CHOICE_US:
         return None
     return disclose_to_client(state, job, state.position_for_pay(job.courier_id, context.live.seen(job.courier_id)))
 
 
 def _convert_pause_to_service(job: job_pb.Job, index: int, at_us: int) -> tuple[job_pb.Job, int]:
-    """Return a copy of a job with service time in place of the pause before an attempt at ``index`` of its route.
+    """Return a copy of the job in which the pause before the attempt at route ``index`` counts as service time.
 
-    Also return how many microseconds of that pause have passed at ``at_us``. They stay paid.
+    Also return how much of the pause had elapsed by ``at_us``, in microseconds. That time is still paid.
     """
     current_job = copy_message(job)
     began_us = max(timestamp_us(stop.end_time) for stop in job.stops)
@@ -313,9 +313,9 @@ def _add_attempt(
     choice: courier_pb.Progress,
     by: job_pb.Actor.ValueType,
 ) -> list[job_pb.JobStop]:
-    """Return the stops ``ahead`` with an attempt at a ``stop``. The policy adds the return again if goods are left."""
+    """Return ``ahead`` with an attempt at ``stop`` and no return, which the policy adds again if goods remain."""
     if by == lifecycle.COURIER and stop.is_chosen and stop.state == job_pb.STOP_STATE_FAILED:
-        # Each further attempt and return would raise fare and pay.
+        # Every extra attempt and return would increase the fare and pay.
         raise WrongState("TRIED_AGAIN", "ask an operator for a further attempt at this stop", job_id=job.job_id)
 
     if stop.state == job_pb.STOP_STATE_FAILED:
@@ -343,7 +343,7 @@ def _add_attempt(
         return [attempt, *other_stops]
     if other_stops and not choice.HasField("place"):
         raise WrongState("STOP_ORDER", "the drop-off comes last: report the other stops first", job_id=job.job_id)
-    return [*other_stops, attempt]  # the outcome and a cash fare rest on the last stop
+    return [*other_stops, attempt]  # the last stop determines the outcome and any cash fare
 
 
 def _move_to_chosen_place(state: MarketState, stop: job_pb.JobStop, choice: courier_pb.Progress) -> job_pb.JobStop:
@@ -357,14 +357,14 @@ def are_follow_ups(stops: list[job_pb.JobStop]) -> bool:
 
 
 def _replace_attempts_with_return(job: job_pb.Job, ahead: list[job_pb.JobStop]) -> job_pb.JobStop:
-    """Return the stop that replaces the second attempts ``ahead``, or the return that the job has."""
+    """Return the job's existing return stop, or a new one to replace the second attempts in ``ahead``."""
     if not are_follow_ups(ahead):
         text = "goods return after the last ordered stop: serve it first, or report that nobody is there"
         raise WrongState("NOT_FAILED", text, job_id=job.job_id)
     return ahead[LAST] if is_returning(job) else build_return_stop(job)
 
 
-# --- The job with its new stops
+# --- Pricing and drafting the new route
 
 
 def _price_route(
@@ -376,8 +376,8 @@ def _price_route(
     position: PositionUpdate | None,
     now_us: int,
 ) -> job_pb.Job:
-    """Return the priced job whose courier pauses between the stops ``behind`` and those ``ahead``."""
-    # Price the pause as service time. As a wait for a window, it would include every delay so far.
+    """Return the job priced for the stops in ``behind``, followed by a pause and then the stops in ``ahead``."""
+    # Price the pause as service time. Pricing it as a wait for a time window would include every delay so far.
     paused_stop = copy_message(ahead[FIRST])
     if pause_us:
         set_duration(paused_stop.service_time, duration_us(paused_stop.service_time) + pause_us)
@@ -390,7 +390,7 @@ def _price_route(
 
 
 def _limit_prices(new_job: job_pb.Job, limit_job: job_pb.Job, by: job_pb.Actor.ValueType) -> None:
-    """Limit the fare of a job to that of ``limit_job``, in place. If the courier has chosen, limit the pay too."""
+    """Cap the fare of ``new_job`` at that of ``limit_job``. Cap the pay too if the courier made the choice."""
     pay = copy_cheapest(new_job.pay, limit_job.pay) if by == lifecycle.COURIER else copy_message(new_job.pay)
     set_prices(new_job, copy_cheapest(new_job.fare, limit_job.fare), pay, limit_job.surge)
 
@@ -404,10 +404,10 @@ def draft_new_stops(
     position: PositionUpdate | None,
     drafts: Drafts,
 ) -> Plan:
-    """Draft ``new_job``, which goes on with ``next_stop``. Return the plan of its courier."""
+    """Draft the change to ``new_job``, which continues with ``next_stop``, and return the courier's new plan."""
     count_follow_up(new_job.follow_up, job, new_job.fare, new_job.pay)
     drop_change(new_job, format_reason(explain_return(new_job)))
-    # A person who chooses another attempt has the recipient at hand, so it does not wait for the rest of a tour.
+    # A manually chosen attempt means that the recipient is available now, so it goes ahead of the rest of the tour.
     comes_next = next_stop.purpose == SECOND_ATTEMPT and by != lifecycle.RULE
     plan = plan_after_change(state, new_job, position, drafts.now_us, comes_next=comes_next)
     assert plan is not None, "the job has a courier"

@@ -65,20 +65,20 @@ from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# Corrections that move places by at most this many metres in total do not affect the courier's work.
+# Address corrections that add up to no more than this many metres are treated as not affecting the courier's work.
 MAX_CORRECTION_M = 100
-# A promise that follows from the courier's plan is rounded up to this. An exact one would reveal other clients' stops.
+# Promises based on the courier's plan are rounded up to this step, since exact times would reveal other clients' stops.
 PROMISE_STEP_US = 60 * SECOND
 
-# --- The changed job
+# --- Editing a job
 
 
 class Edit(NamedTuple):
-    """A job after a change.
+    """The result of applying a change to a job.
 
     Attributes:
-        job: The changed job.
-        is_minor: Whether only places and instructions are corrected, so that work and prices stay the same.
+        job: The edited job.
+        is_minor: Whether the change only corrects addresses or instructions, leaving the work and prices unchanged.
     """
 
     job: job_pb.Job
@@ -93,7 +93,7 @@ def check_edit(
     attributes: job_pb.JobAttributes | None = None,
     **options: bool,
 ) -> None:
-    """Raise WrongState if ``route`` changes a stop that the courier has reached. Pass ``options`` to ``check_job``."""
+    """Validate a new route with ``check_job`` and its ``options``. Raise WrongState if it alters a reached stop."""
     old_route = get_route(job)
     handover = find_last_handover(job)
     changeable_fields = ("details", "loaded", "proof") if job.state == lifecycle.AT_PICKUP else ("details",)
@@ -130,20 +130,20 @@ def edit_job(
     attributes: job_pb.JobAttributes | None = None,
     is_driven: bool = False,
 ) -> Edit:
-    """Return a copy of the job with a new ``route``, and with the trip, prices and promise that follow from it.
+    """Return a copy of the job with a new ``route`` and a recalculated trip, prices and promise.
 
     Args:
-        state: The market.
+        state: The market's state.
         job: The job before the change.
-        route: All stops of the new route, including those that the courier has passed.
-        position: Where the job's client sees its courier.
-        now_us: The market's time.
-        surge: The surge of an earlier quote.
-        attributes: The job's new attributes, if they change.
-        is_driven: Whether the courier has driven the new route already. Leaving the old one was then no detour.
+        route: All stops on the new route, including those that the courier has already passed.
+        position: The courier's position as shown to the job's client.
+        now_us: The current market time.
+        surge: The surge from an earlier quote, if any.
+        attributes: The job's new attributes, if they are changing.
+        is_driven: Whether the courier has already driven the new route, in which case the diversion is not a detour.
 
     Raises:
-        InvalidField: The trip cannot be served or priced. For other rules, call ``check_edit`` first.
+        InvalidField: The trip cannot be served or priced. Call ``check_edit`` first to enforce the other rules.
     """
     new_job = with_route(with_attributes(job, attributes) if attributes else job, route)
     corrected_metres = job.corrected_metres + _measure_correction_m(state, job, new_job)
@@ -159,7 +159,7 @@ def edit_job(
         _price_change(state, job, new_job, here, surge, now_us, is_driven=is_driven)
 
     if job.goods != new_job.goods:
-        new_job.ClearField("estimated_ready_time")  # only a meal has to be prepared
+        new_job.ClearField("estimated_ready_time")  # only meals need preparation time
     move_arrival(state, job, new_job, now_us)
     if (
         deadline_us(job) != deadline_us(new_job)
@@ -172,7 +172,7 @@ def edit_job(
 
 
 def _move_due_pickup(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, now_us: int) -> None:
-    """Derive the due pickup of a changed job again, in place, unless its courier has reached the pickup."""
+    """Recalculate the due pickup time on ``new_job``, unless the courier has already reached the pickup."""
     if count_passed_stops(job):
         return
 
@@ -188,13 +188,13 @@ def _move_due_pickup(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, n
         if timestamp_us(new_job.estimated_ready_time) < due_pickup_us(new_job):
             clear_fields(new_job, ("estimated_ready_time", "ready_spread"))
 
-    # A booking stays one as its pickup comes near, unless the client brings it forward.
+    # A booking remains a booking as its pickup approaches, unless the client brings the pickup forward.
     is_kept = job.is_booking and booked is not None and old_booked is not None and booked.at_us >= old_booked.at_us
     new_job.is_booking = is_kept or due_pickup_us(new_job) > now_us + state.job_rules.lead_time_us
 
 
 def measure_distance_m(state: MarketState, start: job_pb.JobStop, end: job_pb.JobStop | job_pb.Stop) -> float:
-    """Return the metres between two stops. With roads, use the straight line, which one-way streets do not affect."""
+    """Return the metres between two stops. On road networks, use the straight line to ignore one-way streets."""
     start_point = _get_point(start)
     end_point = _get_point(end)
     if state.roads.profiles:
@@ -209,21 +209,21 @@ def _get_point(stop: job_pb.JobStop | job_pb.Stop) -> Point:
 
 
 def _measure_leg(state: MarketState, job: job_pb.Job, start: Point, end: Point) -> tuple[float, float]:
-    """Return the metres and seconds from ``start`` to ``end``."""
+    """Return the distance in metres and the travel time in seconds from ``start`` to ``end``."""
     if start == end:
         return 0.0, 0.0
     return measure_leg(state, start, end, get_priced_profile(state.roads, job), state.time_us)[:2]
 
 
 def _measure_correction_m(state: MarketState, before: job_pb.Job, after: job_pb.Job) -> float:
-    """Return how far a change moves places if it corrects only places and instructions, otherwise infinity."""
+    """Return how far the stops moved in total, or infinity if more than addresses and instructions changed."""
     old_route = get_route(before)
     new_route = get_route(after)
     is_alike = get_attributes(before, "items", "reference") == get_attributes(after, "items", "reference")
     if not is_alike or _get_terms(old_route, "place", "details") != _get_terms(new_route, "place", "details"):
         return inf
 
-    # A route can be shorter than the straight line, because a router moves its ends to streets.
+    # A route can be shorter than the straight line, because the router snaps its endpoints to the nearest streets.
     return sum(
         max(measure_distance_m(state, start, end), _measure_leg(state, after, _get_point(start), _get_point(end))[0])
         for start, end in zip(old_route, new_route, strict=True)
@@ -231,15 +231,15 @@ def _measure_correction_m(state: MarketState, before: job_pb.Job, after: job_pb.
 
 
 def _get_terms(stops: Iterable[job_pb.JobStop], *without: str) -> list[tuple[int, dict[str, Any]]]:
-    """Return the id of each stop and what is ordered there, to compare routes."""
+    """Return each stop's ID and order fields, for comparing routes."""
     return [(stop.stop_id, get_order_fields(stop, *without)) for stop in stops]
 
 
 def find_courier_position(state: MarketState, job: job_pb.Job, position: PositionUpdate | None) -> Point:
-    """Return where the job's courier is for a price. ``position`` is where the client sees them, if that is known.
+    """Return the courier's position for pricing. ``position`` is the one shown to the client, if known.
 
-    The last reached stop counts instead if its report is newer, or if the client would see the courier there as well.
-    Otherwise the price would include a route that the courier has not driven.
+    The last stop reached is used instead if it was reported more recently, or if the client could not tell it apart
+    from ``position``. Otherwise the price would include distance that the courier has not driven.
     """
     if job.state not in lifecycle.HELD:
         return get_route_points(job)[FIRST]
@@ -265,11 +265,11 @@ def find_courier_position(state: MarketState, job: job_pb.Job, position: Positio
 
 
 def _choose_surge(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, now_us: int) -> Surge:
-    """Return the surge of a changed job.
+    """Choose the surge multiplier for an edited job.
 
-    The current surge applies if the pickup is brought forward, or moves to a place with more surge. If the pickup is
-    postponed or moves to a place with less surge, the lower of the current surge and the job's own applies. A
-    booking has none.
+    The current surge applies if the pickup is brought forward or moved to a place with higher surge. If the pickup is
+    postponed or moved to a place with lower surge, the lower of the current and original surge applies. Bookings are
+    never subject to surge.
     """
     if new_job.is_booking:
         return NO_SURGE
@@ -289,10 +289,10 @@ def _choose_surge(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, now_
 def _price_change(
     state: MarketState, job: job_pb.Job, new_job: job_pb.Job, here: Point, surge: Surge, now_us: int, *, is_driven: bool
 ) -> None:
-    """Fill in trip, fare and pay of ``new_job``, by the difference that the change makes.
+    """Set the trip on ``new_job``, and adjust its fare and pay by the price difference between the two routes.
 
-    The present stops and the new ones are both priced by the job's tariffs, now, for a courier who is ``here``. Only
-    a new pickup time can bring other tariffs.
+    Both the old and the new route are priced as of now under the job's tariffs, with the courier at ``here``. The
+    tariffs can change only if the pickup time does.
     """
     old_job = copy_message(job)
     policy = state.get_job_policy(job)
@@ -307,14 +307,14 @@ def _price_change(
         new_job.handover_detour_metres = max(job.handover_detour_metres - saved_metres, 0)
 
     old_rates = state.get_job_rules(job).rates.get(job.kind)
-    if old_rates is None:  # a policy without ``keeps_terms`` has replaced the job's
+    if old_rates is None:  # the job's policy was replaced without ``keeps_terms``
         return
     if start_us != old_start_us:
         state.choose_tariffs(new_job, start_us)
     rates = state.get_job_rules(new_job).rates[job.kind]
 
     if not is_driven:
-        # The present stops may have lost their route, which can be the very reason for the change.
+        # The old stops may no longer be reachable, which could be the very reason for the change.
         with suppress(InvalidField):
             fill_trip(state, old_job, old_start_us, driven)
 
@@ -328,7 +328,7 @@ def _price_change(
     pay = compute_changed_price(job.pay, old_trip.pay, new_trip.pay)
     for price, tariff in zip((fare, pay), rates, strict=True):
         add_detour(price, tariff, *_measure_detour(state, job, new_job, here))
-    if job.state == lifecycle.PICKED_UP:  # a trip that is cut short must not be a cheaper cancellation
+    if job.state == lifecycle.PICKED_UP:  # cutting a trip short must not be cheaper than cancelling it
         min_fare = min(compute_call_off_fee(policy.cancellations, job), job.fare.total.minor_units)
         append_line(
             fare, build_remaining_fee_line(min_fare, fare.lines, types_pb.PRICE_LINE_KIND_MINIMUM, policy.currency_code)
@@ -343,7 +343,7 @@ def _copy_trip(job: job_pb.Job) -> job_pb.Job:
 
 
 def resume(job: job_pb.Job) -> job_pb.Job:
-    """Return a copy of a delivery that was called off and is now tried again, with its former fare."""
+    """Return a copy of a called-off delivery with the call-off cleared and its previous fare restored."""
     resumed_job = copy_message(job)
     remove_lines(resumed_job.fare, CALLED_OFF)
     clear_fields(resumed_job.follow_up, ("called_off_by", "fault"))
@@ -351,14 +351,14 @@ def resume(job: job_pb.Job) -> job_pb.Job:
 
 
 def remove_call_off(job: job_pb.Job) -> job_pb.Job:
-    """Return a delivery that was called off with its former fare and without its return, or else the job itself."""
+    """Return a called-off delivery with its previous fare and no return stop. Other jobs are returned unchanged."""
     if not (job.follow_up.called_off_by and is_returning(job)):
         return job
     return with_route(resume(job), get_route(job)[:LAST])
 
 
 def limit_prices(job: job_pb.Job, new_job: job_pb.Job, *, keeps_fare: bool) -> None:
-    """Keep accepted pay from falling, in place. With ``keeps_fare``, also keep the fare from rising."""
+    """Keep the pay on ``new_job`` from falling below the accepted pay. With ``keeps_fare``, also cap the fare."""
     priced_job = copy_message(new_job)
     fare = copy_cheapest(job.fare, priced_job.fare) if keeps_fare else priced_job.fare
     keeps_pay = job.state in lifecycle.HELD and job.pay.total.minor_units >= priced_job.pay.total.minor_units
@@ -369,9 +369,9 @@ def limit_prices(job: job_pb.Job, new_job: job_pb.Job, *, keeps_fare: bool) -> N
 
 
 def _measure_detour(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, here: Point) -> tuple[int, int]:
-    """Return the metres and seconds that a moved pickup adds to the route of the courier, who is ``here``.
+    """Return the metres and seconds that moving the pickup adds to the route of a courier at ``here``.
 
-    If other stops come before the pickup, measure from the old pickup to the new one: a price must not reveal them.
+    If other stops come first, measure from the old pickup to the new one, so that the price does not reveal them.
     """
     if job.state != lifecycle.ASSIGNED:
         return 0, 0
@@ -383,11 +383,11 @@ def _measure_detour(state: MarketState, job: job_pb.Job, new_job: job_pb.Job, he
     old_m, old_s = _measure_leg(state, job, start, old_pickup)
     new_m, new_s = _measure_leg(state, job, start, get_route_points(new_job)[FIRST])
     if not isfinite(new_m - old_m) or not isfinite(new_s - old_s):
-        return 0, 0  # the check of the plan refuses a pickup without a route
+        return 0, 0  # plan validation rejects an unreachable pickup
     return round(new_m - old_m), round(new_s - old_s)
 
 
-# --- The promise
+# --- Promised arrival time
 
 
 def _set_promise(job: job_pb.Job, at_us: int | None) -> None:
@@ -397,14 +397,14 @@ def _set_promise(job: job_pb.Job, at_us: int | None) -> None:
 
 
 def _extend_promise(state: MarketState, job: job_pb.Job, eta_us: int = 0) -> None:
-    """Promise a later arrival if the trip is longer now, or if the courier is only expected at ``eta_us``."""
+    """Extend the promised arrival time if the trip has become longer or ``eta_us`` is later."""
     promise_us = compute_promise_us(job, state.get_job_rules(job))
     if job.HasField("promise_time") and promise_us is not None and deadline_us(job) == NEVER:
         _set_promise(job, max(promise_us, timestamp_us(job.promise_time), eta_us))
 
 
 def compute_min_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
-    """Return by how much a courier who is at the pickup now would miss the promise of a waiting job, or 0."""
+    """Return how long after its promise a waiting job would arrive if a courier were at the pickup now, or 0."""
     if not job.HasField("promise_time"):
         return 0
     arrival_us = max(now_us, due_pickup_us(job)) + build_trip(job, state.get_job_rules(job)).ride_us
@@ -412,19 +412,19 @@ def compute_min_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> in
 
 
 def promise_from_now(state: MarketState, job: job_pb.Job, now_us: int) -> None:
-    """Promise the arrival that the market would promise if the job were placed now, or at its requested pickup time."""
+    """Reset the promise as if the job had been placed now, or at its due pickup time if that is later."""
     open_ended_job = copy_message(job)
     open_ended_job.stops[LAST].ClearField("before")
     _set_promise(job, compute_promise_us(open_ended_job, state.get_job_rules(job), max(now_us, due_pickup_us(job))))
 
 
-# --- The courier
+# --- Effects on the courier
 
 
 def release_if_postponed(
     state: MarketState, job: job_pb.Job, route: Sequence[job_pb.JobStop], now_us: int
 ) -> job_pb.Job:
-    """Return the job without its courier if they would wait idle for the pickup of ``route``, and else the job."""
+    """Return an unassigned copy of the job if ``route`` delays pickup by more than the lead time, otherwise the job."""
     if job.state not in (lifecycle.ASSIGNED, lifecycle.AT_PICKUP):
         return job
 
@@ -444,7 +444,7 @@ def release_if_postponed(
 def plan_after_change(
     state: MarketState, new_job: job_pb.Job, position: PositionUpdate | None, now_us: int, **options: bool
 ) -> Plan | None:
-    """Return the plan of the job's courier after a change, if any. ``options``: see ``find_changed_plan``."""
+    """Return the courier's plan after a change, or None if unassigned. ``options`` go to ``find_changed_plan``."""
     if new_job.state not in lifecycle.HELD:
         return None
 
@@ -457,7 +457,7 @@ def plan_after_change(
 
 
 def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> None:
-    """Move the market's own promise so that the job can keep it after a change."""
+    """Extend the promise if needed to keep it achievable after a change, unless the client has set a deadline."""
     job = edit.job
     if plan is not None and not edit.is_minor:
         eta_us = expected_us(job, LAST, plan.stops)
@@ -468,7 +468,7 @@ def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int)
 
 
 def announce_pickup(state: MarketState, new_job: job_pb.Job, plan: Plan, position: PositionUpdate | None) -> None:
-    """Update pickup distance and ETA, so that a moved pickup does not count as lateness."""
+    """Update the pickup distance and announced ETA, so that moving the pickup does not make the courier look late."""
     job = state.jobs[new_job.job_id]
     if (get_route_points(job)[FIRST], due_pickup_us(job)) != (
         get_route_points(new_job)[FIRST],
@@ -481,7 +481,7 @@ def announce_pickup(state: MarketState, new_job: job_pb.Job, plan: Plan, positio
 
 
 def bars_vehicle(state: MarketState, new_job: job_pb.Job) -> bool:
-    """Return whether a zone at a new stop does not allow the vehicle of the job's courier."""
+    """Return whether a new stop is in a zone that bans the assigned courier's vehicle."""
     before = state.build_job_row(new_job.job_id)
     after = state.with_jobs(new_job).build_job_row(new_job.job_id)
     vehicle = state.columns.vehicle[state.courier_index[new_job.courier_id]]
@@ -489,7 +489,7 @@ def bars_vehicle(state: MarketState, new_job: job_pb.Job) -> bool:
 
 
 def check_vehicle(state: MarketState, new_job: job_pb.Job, field: str) -> None:
-    """Raise InvalidField for ``field`` if the vehicle of the job's courier cannot get to a new stop."""
+    """Raise InvalidField for ``field`` if the assigned courier's vehicle cannot reach a new stop."""
     if bars_vehicle(state, new_job):
         raise InvalidField(field, "lies in a zone that does not allow the vehicle of the job's courier", "ZONE")
     if lacks_route(state, new_job):
@@ -497,5 +497,5 @@ def check_vehicle(state: MarketState, new_job: job_pb.Job, field: str) -> None:
 
 
 def copy_cheapest(*prices: types_pb.Price) -> types_pb.Price:
-    """Return a copy of the lowest of some prices; the first one in a tie."""
+    """Return a copy of the lowest price, preferring the first in a tie."""
     return copy_message(min(prices, key=lambda price: price.total.minor_units))

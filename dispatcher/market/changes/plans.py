@@ -18,10 +18,10 @@ from gig.v1 import job_pb2 as job_pb
 from matching.problem import Insertion
 from matching.schedule import enumerate_orders
 
-# By how much a change can worsen a constraint without breaking it: seconds, or an amount of a load. It covers
-# rounding errors of times.
+# How much a change may worsen a constraint before it counts as a violation, in seconds or units of load. This absorbs
+# rounding errors in times.
 TOLERANCE = 0.5
-# Constraint and job.
+# (constraint name, job ID)
 ViolationKey = tuple[str, str]
 
 
@@ -35,20 +35,20 @@ def find_changed_plan(
     reorder: bool = False,
     comes_next: bool = False,
 ) -> Plan:
-    """Return the best plan of the courier who holds a job, with the violations that a change causes or worsens.
+    """Return the best plan for a changed job's courier, with the violations that the change causes or worsens.
 
-    Stops keep their order if that breaks nothing. Otherwise the stops of the job can come earlier or later between
-    those of other jobs, which never change places with each other. The job's own promises are broken last, so its
-    client sees the violations that the change causes to others.
+    The stop order is kept if it causes no violations. Otherwise the job's stops may move earlier or later among those
+    of other jobs, whose relative order never changes. The job's own promises are broken only as a last resort, so its
+    client sees how the change would affect others.
 
     Args:
-        state: The market.
-        old_job: The job without the change.
-        job: The job with the change.
-        position_delta: How the position from the courier's phone differs from the log.
-        now_us: The market's time.
-        reorder: Look for a faster order even if the present one breaks nothing, because the job has other places.
-        comes_next: Put the job's next stop before all others, whatever that breaks.
+        state: The market's state.
+        old_job: The job before the change.
+        job: The job after the change.
+        position_delta: The difference between the courier's live and logged positions.
+        now_us: The current market time.
+        reorder: Whether to look for a faster order even if the current one is valid, because the job's stops moved.
+        comes_next: Whether to put the job's next stop first, regardless of any violations.
     """
     courier = state.couriers[job.courier_id]
     stops = [to_stop_key(stop) for stop in courier.plan]
@@ -78,7 +78,7 @@ def find_changed_plan(
     if reorder and other_stops:
         first_job = job if stops[0].job_id == job.job_id else state.jobs[stops[0].job_id]
         allowed_orders = all_orders
-        # A courier who is at a stop serves it first.
+        # A courier who has already arrived at a stop must serve it first.
         if get_stop(first_job, stops[0].stop_id).HasField("arrive_time"):
             allowed_orders = all_orders[all_orders[:, 0] == default_order[0]]
 
@@ -116,7 +116,7 @@ def _build_default_order(courier: courier_pb.Courier, job_id: str, other_count: 
 
 
 def _find_worsened(plan: Plan, before: dict[ViolationKey, float]) -> Iterable[PlanViolation]:
-    """Return the constraints that a plan breaks more than before: once for each job, with its worst stop."""
+    """Return the violations that are worse than in ``before``, keeping the worst stop per constraint and job."""
     after = _sum_amounts(plan.violations)
     worst_violations: dict[ViolationKey, PlanViolation] = {}
     for violation in plan.violations:
@@ -128,7 +128,7 @@ def _find_worsened(plan: Plan, before: dict[ViolationKey, float]) -> Iterable[Pl
 
 
 def _sum_amounts(violations: Iterable[PlanViolation]) -> dict[ViolationKey, float]:
-    """Return by how much a plan breaks each constraint at all stops of a job together."""
+    """Sum the violation amounts by constraint and job."""
     amounts: dict[ViolationKey, float] = {}
     for violation in violations:
         key = violation.constraint, violation.job_id

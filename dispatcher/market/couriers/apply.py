@@ -85,7 +85,7 @@ def goods_kept(state: MarketState, event: Event) -> None:
 
     job.kept.keeper = body.keeper
     job.kept.since.CopyFrom(occurred_time(body, event.time))
-    for stop in open_stops(job):  # the courier must come again, and nobody pays for the night as waiting
+    for stop in open_stops(job):  # the courier has to arrive again, so the night is not charged as waiting time
         stop.ClearField("arrive_time")
 
 
@@ -169,7 +169,7 @@ def period_settled(state: MarketState, event: Event) -> None:
     state.columns.nominal_ends_us.pop(state.courier_index[body.courier_id], None)
     clock.add_top_up(body.top_up.minor_units, state.job_rules.period_counts)
 
-    # The top-up belongs to the period that ends. The next period begins now if the courier is at work.
+    # The top-up belongs to the period that is ending. The next one starts now if the courier is still working.
     clock.end_period()
     if courier.job_ids:
         open_period(state, body.courier_id)
@@ -198,7 +198,7 @@ def queue_joined(state: MarketState, event: Event) -> None:
     queue.join(body.courier_id, state.time_us, body.kept_ticket or event.sequence)
     state.zone_queues.zone_of[body.courier_id] = body.zone
 
-    # A place that the courier got back stays kept until its time is up: they may have to leave the zone to turn.
+    # A reclaimed queue place stays reserved until it expires, since the courier may have to leave the zone to turn.
     courier = state.couriers[body.courier_id]
     if courier.kept_place.zone == body.zone and not body.kept_ticket:
         courier.ClearField("kept_place")

@@ -44,7 +44,7 @@ WENT_OFFLINE = "the courier went offline"
 
 @decides(GoOnlineRequest)
 def go_online(state: MarketState, request: GoOnlineRequest, context: Context) -> str:
-    """Begin a shift."""
+    """Start a shift."""
     online = request.online
     state.standing.account(request.courier_id).check_unrestricted()
     admission = state.people.admissions.get(request.courier_id)
@@ -88,7 +88,7 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
 
 @decides(GoOfflineRequest)
 def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) -> str:
-    """End a shift at the courier's wish, as of their tap."""
+    """End a shift at the courier's request, backdated to when they tapped the button."""
     offline = request.offline
     now_us = context.now_us
     courier = state.courier(request.courier_id)
@@ -111,14 +111,14 @@ def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) 
 
 @decides(commands.EndSilentShift)
 def end_silent_shift(state: MarketState, request: commands.EndSilentShift, context: Context) -> str:
-    """End the shift of a silent courier, who is not at fault."""
+    """End a courier's shift because their phone has gone silent. The courier is not at fault."""
     take_offline(state, request.courier_id, SILENT_PHONE, job_pb.FAULT_NOBODY, context)
     return request.courier_id
 
 
 @decides(commands.EndLongShift)
 def end_long_shift(state: MarketState, request: commands.EndLongShift, context: Context) -> str:
-    """End a shift that the courier has probably forgotten. Nobody is at fault, and the courier keeps any goods."""
+    """End a shift that the courier probably forgot to end. Nobody is at fault, and the courier keeps any goods."""
     courier = _get_online_courier(state, request.courier_id)
     why = types_pb.Reason(
         code=types_pb.REASON_CODE_LONG_SHIFT, values=[types_pb.ReasonValue(duration_us=LONG_SHIFT_US)]
@@ -131,9 +131,9 @@ def end_long_shift(state: MarketState, request: commands.EndLongShift, context: 
 def take_offline(
     state: MarketState, courier_id: str, reason: str, fault: job_pb.Fault.ValueType, drafts: Drafts
 ) -> None:
-    """End a shift: now, or with the last job if the courier has picked one up.
+    """End a shift now, or after the last drop-off if the courier has already picked up a job.
 
-    If accepted jobs return to the queue, ``fault`` says who is at fault.
+    ``fault`` assigns responsibility for any accepted jobs that are returned to the queue.
     """
     courier = get_working_courier(state, courier_id)
     release_work(state, courier, WENT_OFFLINE, fault, drafts)
@@ -142,7 +142,7 @@ def take_offline(
 
 @decides(courier_pb.SetBreakRequest)
 def set_break(state: MarketState, request: courier_pb.SetBreakRequest, context: Context) -> str:
-    """Begin or end a break. The courier keeps their jobs and reservations, but not an open offer."""
+    """Start or end a break. Starting one withdraws any open offer, but jobs and reservations are kept."""
     courier = _get_online_courier(state, request.courier_id)
     if not courier.hourly_wage:
         raise WrongState("PAID_BY_THE_JOB", "only couriers who are paid by the hour record breaks: go offline instead")
@@ -159,7 +159,7 @@ def set_break(state: MarketState, request: courier_pb.SetBreakRequest, context: 
 
 @decides(SetDestinationRequest)
 def set_destination(state: MarketState, request: SetDestinationRequest, context: Context) -> str:
-    """Set where the courier wants to go. New offers then contain only jobs that end nearer to it. Open offers stay."""
+    """Set the courier's destination, limiting new offers to jobs that end closer to it. Open offers are unaffected."""
     courier = _get_online_courier(state, request.courier_id)
     destination = request.destination if request.HasField("destination") else None
     context.add(
@@ -170,7 +170,7 @@ def set_destination(state: MarketState, request: SetDestinationRequest, context:
 
 @decides(events_pb.CourierClockEstimated)
 def record_clock_offset(state: MarketState, request: events_pb.CourierClockEstimated, context: Context) -> str:
-    """Record the clock offset of the courier's device, for use after a restart of the server."""
+    """Record the clock offset of the courier's device, so that it survives a server restart."""
     courier = state.courier(request.courier_id)
     context.add(courier_clock_estimated=request)
     return courier.courier_id
@@ -178,7 +178,7 @@ def record_clock_offset(state: MarketState, request: events_pb.CourierClockEstim
 
 @decides(AnswerOfferRequest)
 def answer_offer(state: MarketState, request: AnswerOfferRequest, context: Context) -> str:
-    """Accept or decline an open offer. An offer that the courier can no longer serve is withdrawn instead."""
+    """Accept or decline an open offer. If an accepted offer is no longer feasible, it is withdrawn instead."""
     answer = request.answer
     offer = state.offers.open.get(answer.offer_id) or state.offers.for_reservations.get(answer.offer_id)
     if offer is None:
@@ -201,7 +201,7 @@ def answer_offer(state: MarketState, request: AnswerOfferRequest, context: Conte
 def _accept_if_possible(
     state: MarketState, offer: offer_pb.Offer, request: AnswerOfferRequest, context: Context
 ) -> None:
-    """Draft the acceptance. An offer that may be outdated is planned again, and withdrawn if it no longer fits."""
+    """Draft the acceptance. An offer that may be stale is replanned first, and withdrawn if it no longer fits."""
     stops = []
     if has_basis_changed(state, state.couriers[offer.courier_id], offer.round_sequence, offer.policy_version):
         position = context.live.seen(offer.courier_id)
@@ -220,7 +220,7 @@ def _accept_if_possible(
 
 
 def build_closed_offer_error(state: MarketState, offer_id: str, courier_id: str) -> Exception:
-    """Return the error for an answer to an offer that is no longer open."""
+    """Build the error to raise when a courier answers an offer that is no longer open."""
     closed_offer = state.offers.closed.get(offer_id)
     if closed_offer is None:
         return NotFound("offer", offer_id)
@@ -241,7 +241,7 @@ def build_closed_offer_error(state: MarketState, offer_id: str, courier_id: str)
 def get_working_courier(
     state: MarketState, courier_id: str, keeper: job_pb.GoodsKeeper.ValueType = NOBODY_KEEPS
 ) -> courier_pb.Courier:
-    """Return a courier whose shift is not ending, or can end now with this keeper. Raise NotFound or WrongState."""
+    """Return an online courier, or raise NotFound or WrongState. Reject a closing shift unless it can end now."""
     courier = _get_online_courier(state, courier_id)
     if courier.closing and not can_end_now(state, courier, keeper):
         text = "the shift is already ending: it ends with the last drop-off"
@@ -250,7 +250,7 @@ def get_working_courier(
 
 
 def _get_online_courier(state: MarketState, courier_id: str) -> courier_pb.Courier:
-    """Return a courier who is online. Raise NotFound or WrongState."""
+    """Return an online courier, or raise NotFound or WrongState."""
     courier = state.courier(courier_id)
     if courier.state == OFFLINE:
         raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier_id)

@@ -35,7 +35,7 @@ from gig.v1 import types_pb2 as types_pb
 
 @dataclass(frozen=True, slots=True)
 class LostJob:
-    """A picked-up job of a courier whose phone is silent. Times are market times in microseconds."""
+    """A job whose courier's phone went silent after pickup. Times are market times in microseconds."""
 
     job_id: str
     courier_id: str
@@ -44,11 +44,11 @@ class LostJob:
 
 
 def find_lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
-    """Yield the picked-up jobs of a courier whose phone is silent, each with the end of its timeout."""
+    """Yield each job that a silent courier has picked up, with the time at which it times out."""
     courier = state.couriers[courier_id]
     since_us = timestamp_us(courier.silent_since)
     end_after_us = duration_us(state.policy.jobs.lost_contact.end_after)
-    # While the market was down, it could not receive anything from phones.
+    # The timeout restarts after an outage, because phones could not reach the market while it was down.
     resumed_us = state.outages.recent[-1][1] if state.outages.recent else 0
 
     for job_id in get_picked_up_job_ids(state, courier):
@@ -57,7 +57,7 @@ def find_lost_jobs(state: MarketState, courier_id: str) -> Iterator[LostJob]:
 
 
 def _estimate_dropoff_us(state: MarketState, courier: courier_pb.Courier, job_id: str) -> int:
-    """Return when the courier is expected to leave the drop-off, market time in microseconds."""
+    """Return the market time, in microseconds, at which the courier is expected to leave the drop-off."""
     for stop in courier.plan:
         if to_stop_key(stop) == state.visits[job_id][LAST].key:
             return left_us(state, stop)
@@ -67,7 +67,7 @@ def _estimate_dropoff_us(state: MarketState, courier: courier_pb.Courier, job_id
 
 
 def describe_lost_job(state: MarketState, lost_job: LostJob, now_us: int) -> str:
-    """Return the problem, what the market does about it, and what the operator can do."""
+    """Describe the problem for an operator, including what will happen automatically and what they can do."""
     job = state.jobs[lost_job.job_id]
     silence = (
         f"The phone of courier {lost_job.courier_id}, who has picked up job {lost_job.job_id}, has been silent for "
@@ -89,7 +89,7 @@ def describe_lost_job(state: MarketState, lost_job: LostJob, now_us: int) -> str
 
 @decides(events_pb.ContactLost)
 def record_lost_contact(state: MarketState, request: events_pb.ContactLost, context: Context) -> str:
-    """Record lost contact with a courier online who has picked up a job. Do nothing for others, or a second time."""
+    """Record lost contact with a courier who has picked up a job. Other couriers and repeat reports are ignored."""
     courier = state.courier(request.courier_id)
     if courier.state == courier_pb.COURIER_STATE_WITH_JOB and not courier.HasField("silent_since"):
         context.add(
@@ -104,7 +104,7 @@ def record_lost_contact(state: MarketState, request: events_pb.ContactLost, cont
 
 @decides(events_pb.ContactRegained)
 def record_regained_contact(state: MarketState, request: events_pb.ContactRegained, context: Context) -> str:
-    """Record regained contact with a courier. Do nothing if contact was not lost."""
+    """Record that contact with a courier has been restored. Do nothing if it was not lost."""
     courier = state.courier(request.courier_id)
     if courier.HasField("silent_since"):
         context.add(contact_regained=request)
@@ -113,7 +113,7 @@ def record_regained_contact(state: MarketState, request: events_pb.ContactRegain
 
 @decides(commands.EndLostJobs)
 def end_lost_jobs(state: MarketState, request: commands.EndLostJobs, context: Context) -> str:
-    """Fail the rides whose timeout has passed. The policy sets the fault, the fare and the pay."""
+    """Fail a silent courier's rides that have timed out. The policy determines the fault, fare and pay."""
     courier = state.courier(request.courier_id)
     if not courier.HasField("silent_since"):
         return courier.courier_id
@@ -129,7 +129,7 @@ def end_lost_jobs(state: MarketState, request: commands.EndLostJobs, context: Co
         event.job_failed.decision_id = context.new_id("lost contact", event)
         postings.legs.extend(event.job_failed.postings.legs)
 
-    # End the shift with the last timeout. A courier who is paid by the hour stays on paid time, unless their shift was
+    # End the shift once all of its jobs have timed out. An hourly courier stays on the clock unless their shift was
     # already ending.
     has_ended_all = overdue_jobs and len(overdue_jobs) == len(jobs)
     if has_ended_all and (courier.closing or not courier.hourly_wage):

@@ -34,12 +34,12 @@ _FAULT_REASONS = {
 
 
 def get_picked_up_job_ids(state: MarketState, courier: courier_pb.Courier) -> list[str]:
-    """Return the ids of the jobs that the courier has picked up and not ended."""
+    """Return the IDs of the jobs that the courier has picked up but not yet finished."""
     return [job_id for job_id in courier.job_ids if state.jobs[job_id].state == lifecycle.PICKED_UP]
 
 
 def begin_shift(state: MarketState, online: events_pb.CourierOnline, drafts: Drafts) -> None:
-    """Take a courier online. Goods that were kept since their last shift are en route again."""
+    """Bring a courier online, and resume delivery of any goods kept since their last shift."""
     drafts.add(courier_online=online)
     if online.courier_id in state.couriers:
         draft_keeping(online.courier_id, state.couriers[online.courier_id].job_ids, NOBODY_KEEPS, drafts)
@@ -48,36 +48,36 @@ def begin_shift(state: MarketState, online: events_pb.CourierOnline, drafts: Dra
 def draft_keeping(
     courier_id: str, job_ids: Iterable[str], keeper: job_pb.GoodsKeeper.ValueType, drafts: Drafts
 ) -> None:
-    """Record who keeps the goods of these jobs between two shifts of their courier."""
+    """Record who keeps the goods for these jobs between the courier's shifts."""
     for job_id in job_ids:
         drafts.add(goods_kept=events_pb.GoodsKept(job_id=job_id, courier_id=courier_id, keeper=keeper))
 
 
 def is_forgotten(state: MarketState, courier: courier_pb.Courier, now_us: int) -> bool:
-    """Return whether an hourly courier's shift is both long and inactive, so that the market should end it.
+    """Return whether an hourly courier's shift is so long and inactive that it should be ended automatically.
 
-    Positions and unanswered offers are not activity, because a phone at home produces them too.
+    Location updates and unanswered offers do not count as activity, because a phone left at home produces them too.
     """
     long_us = timestamp_us(courier.online_time) + LONG_SHIFT_US
     if courier.state == courier_pb.COURIER_STATE_OFFLINE or now_us < long_us:
         return False
 
-    # An accepted job can end without any step, for example if its client cancels it.
+    # Include free_time, because an accepted job can end with no reported step, for example if the client cancels it.
     active_us = max(get_last_work_s(courier), courier.free_time.seconds) * SECOND
     if jobs := [state.jobs[job_id] for job_id in courier.job_ids]:
-        # A courier has no step to report during a trip, and cannot report one while the server is down.
+        # Allow for the trip, when there are no steps to report, and for outages, when reporting is impossible.
         active_us = max(active_us, *(timestamp_us(job.assign_time) for job in jobs))
         downtime_us = sum(max(end_us - max(start_us, active_us), 0) for start_us, end_us in state.outages.recent)
         active_us += downtime_us + max(duration_us(job.trip_duration) for job in jobs)
 
     due_us = max(long_us, active_us + QUIET_S * SECOND)
-    # Wait for the answer to an earlier offer. Later offers must not postpone the end again and again.
+    # Wait for the answer to an offer made before the deadline. Later offers must not keep extending the shift.
     may_answer = courier.offer_id and timestamp_us(state.offers.open[courier.offer_id].make_time) < due_us
     return now_us >= due_us and not may_answer
 
 
 def can_end_now(state: MarketState, courier: courier_pb.Courier, keeper: job_pb.GoodsKeeper.ValueType) -> bool:
-    """Return whether a shift can end at once: no rider is aboard, and there are no goods or they have a ``keeper``."""
+    """Return whether a shift can end immediately: no rider is on board, and any goods have a ``keeper``."""
     jobs = (state.jobs[job_id] for job_id in get_picked_up_job_ids(state, courier))
     return all(keeper and job.kind == types_pb.JOB_KIND_DELIVERY for job in jobs)
 
@@ -116,7 +116,7 @@ def close_shift(
     keeper: job_pb.GoodsKeeper.ValueType = NOBODY_KEEPS,
     tap_us: int = 0,
 ) -> None:
-    """End the shift at ``at_us`` if it can end, or else with the last drop-off. ``tap_us``: as for ``end_shift``."""
+    """End the shift at ``at_us`` if possible, otherwise after the last drop-off. See ``end_shift`` for ``tap_us``."""
     if can_end_now(state, courier, keeper):
         draft_keeping(courier.courier_id, get_picked_up_job_ids(state, courier), keeper, drafts)
         end_shift(state, courier.courier_id, reason, last_pay=None, now_us=at_us, drafts=drafts, tap_us=tap_us)
@@ -127,9 +127,9 @@ def close_shift(
 def end_closing_shift(
     state: MarketState, courier_id: str, last_pay: types_pb.Postings, now_us: int, drafts: Drafts
 ) -> bool:
-    """End a closing shift if the job that ends now is the courier's last. Return whether the shift has ended.
+    """End a closing shift if the job that is ending is the courier's last. Return whether the shift ended.
 
-    ``last_pay`` holds the postings of that job.
+    ``last_pay`` contains that job's postings.
     """
     courier = state.courier(courier_id)
     if not courier.closing or len(courier.job_ids) != 1:
@@ -148,18 +148,18 @@ def end_shift(
     drafts: Drafts,
     tap_us: int = 0,
 ) -> None:
-    """Take the courier offline, and post the wages, or top up the pay of the shift to the hourly guarantee.
+    """Take the courier offline and post their wages, or top up their shift pay to the hourly guarantee.
 
-    Use the highest guarantee of all policies in force since the shift began.
+    The highest guarantee among all policies in force during the shift applies.
 
     Args:
-        state: The market.
-        courier_id: The courier whose shift ends.
-        reason: Why it ends, as a text for the log.
-        last_pay: The postings of jobs that end at the same time.
+        state: The market's state.
+        courier_id: The courier whose shift is ending.
+        reason: Why the shift is ending, as recorded in the log.
+        last_pay: The postings for any jobs that end at the same time.
         now_us: The market time in microseconds.
         drafts: Receives the event.
-        tap_us: When the courier tapped for the end, if that was earlier.
+        tap_us: When the courier tapped to end the shift, if that was before ``now_us``.
     """
     courier = state.courier(courier_id)
     if courier.hourly_wage:
@@ -182,7 +182,7 @@ def end_shift(
 
 
 def _draft_wages(state: MarketState, courier_id: str, reason: str, shift: Shift, drafts: Drafts) -> None:
-    """Draft the end of a shift by the hour, with its row of the timesheet."""
+    """Draft the end of an hourly shift, including its wages and timesheet row."""
     postings = wages.build_wage_postings(shift, courier_id, state.policy.currency_code)
     event = drafts.add(
         courier_offline=events_pb.CourierOffline(courier_id=courier_id, reason=reason, shift=shift, postings=postings)
@@ -192,9 +192,9 @@ def _draft_wages(state: MarketState, courier_id: str, reason: str, shift: Shift,
 
 
 def _compute_shift_work(courier: courier_pb.Courier, now_us: int) -> floors.Work:
-    """Return the microseconds and the metres (always 0) of a shift that ends now, for each time basis of a pay floor.
+    """Return the shift's work so far as (microseconds, metres) for each pay floor time basis. Metres are always 0.
 
-    After the planned end of the shift, only time on jobs counts, because the courier gets no more offers.
+    After the planned end of the shift, only time spent on jobs counts, because the courier receives no more offers.
     """
     planned_us = timestamp_us(courier.shift_end) if courier.HasField("shift_end") else now_us
     worked_until_us = now_us if courier.job_ids else timestamp_us(courier.free_time)

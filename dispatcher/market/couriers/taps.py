@@ -18,14 +18,14 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1.months_pb2 import Shift, ShiftClaim
 
-# Any report takes a while, so less than this many seconds of a shift are not worth an operator's decision.
+# Every report is slightly delayed, so differences of less than this many seconds are not worth an operator's review.
 MIN_CLAIM_S = 120
 
 TapReport = courier_pb.GoOnline | courier_pb.GoOffline | courier_pb.SetBreakRequest
 
 
 def read_tap(courier_id: str, report: TapReport, context: Context) -> events_pb.Occurred | None:
-    """Return the time of a tap with the offset of the device's clock, or None if the report has no time."""
+    """Return a tap's reported time and the device's clock offset, or None if the report has no timestamp."""
     if not report.HasField("occurred_time"):
         return None
 
@@ -34,18 +34,18 @@ def read_tap(courier_id: str, report: TapReport, context: Context) -> events_pb.
 
 
 def find_start_tap_us(courier: courier_pb.Courier | None, tap: events_pb.Occurred, now_us: int) -> int:
-    """Return the market time of the tap that begins a shift: within the last day, and after the last shift."""
+    """Return the market time of a shift's start tap, clamped to the past day and to the end of the previous shift."""
     last_end_us = timestamp_us(courier.timekeeping.last_shift.end_time) if courier else 0
     return max(tap_us(tap, now_us), now_us - DAY_US, last_end_us)
 
 
 def is_in_shift(courier: courier_pb.Courier, tap: events_pb.Occurred, now_us: int) -> bool:
-    """Return whether a tap follows the start of the courier's present or last shift. If not, its time is wrong."""
+    """Return whether a tap falls after the start of the courier's latest shift. If not, its timestamp is wrong."""
     return tap_us(tap, now_us) // SECOND >= _get_start_tap_s(courier)
 
 
 def count_tap(tap: events_pb.Occurred, earliest_us: int, now_us: int) -> int:
-    """Set and return the market time at which a tap counts: its own, but not before ``earliest_us``."""
+    """Set and return a tap's effective market time: when it happened, but no earlier than ``earliest_us``."""
     at_us = tap_us(tap, now_us)
     if at_us < earliest_us:
         at_us = min(earliest_us, now_us)
@@ -56,9 +56,9 @@ def count_tap(tap: events_pb.Occurred, earliest_us: int, now_us: int) -> int:
 
 
 def draft_break(courier: courier_pb.Courier, tap: events_pb.Occurred | None, drafts: Drafts, *, on_break: bool) -> None:
-    """Draft the start or the end of a break.
+    """Draft the start or end of a break.
 
-    If both reports were late, the break counts by the taps, as long as it covers the time between the reports.
+    If both reports arrive late, the tap times are used, but the break is never shorter than the gap between arrivals.
     """
     event = drafts.add(courier_break_set=events_pb.CourierBreakSet(courier_id=courier.courier_id, on_break=on_break))
     if tap is None or not is_in_shift(courier, tap, drafts.now_us):
@@ -72,9 +72,9 @@ def draft_break(courier: courier_pb.Courier, tap: events_pb.Occurred | None, dra
 
 
 def build_ended_shift(state: MarketState, courier: courier_pb.Courier, at_us: int, end_tap_us: int) -> Shift:
-    """Return the timesheet's row for a shift that ends at ``at_us``, without an id.
+    """Build the timesheet row for a shift that ends at ``at_us``, leaving its ID unset.
 
-    During a break, the paid time ends where the break began.
+    If the courier is on a break, paid time ends at the start of the break.
     """
     timekeeping = courier.timekeeping
     start_s = courier.online_time.seconds
@@ -89,9 +89,9 @@ def build_ended_shift(state: MarketState, courier: courier_pb.Courier, at_us: in
 
 
 def revise_shift(state: MarketState, courier: courier_pb.Courier, tap: events_pb.Occurred, drafts: Drafts) -> bool:
-    """Draft what a tap changes in a shift that has ended without it. Return whether it changes anything.
+    """Draft a revision to a shift that ended before the courier's tap arrived. Return whether anything changed.
 
-    The shift is then marked, because the market has refused the reports of breaks that came with the tap.
+    A revised shift is marked for checking, because any break reports sent along with the tap will have been rejected.
     """
     earlier = courier.timekeeping.last_shift
     start_s = earlier.start_time.seconds
@@ -118,7 +118,7 @@ def revise_shift(state: MarketState, courier: courier_pb.Courier, tap: events_pb
 
 
 def _add_claim(shift: Shift, courier: courier_pb.Courier, end_tap_s: int) -> None:
-    """Add the times of the courier's taps to a shift and mark it, if it would be longer by them."""
+    """Attach a claim and mark the shift for checking if the tap times would add at least MIN_CLAIM_S of work."""
     claim = ShiftClaim()
     claim.start_time.seconds = _get_start_tap_s(courier)
     claim.end_time.seconds = courier.timekeeping.break_tap_time.seconds or end_tap_s

@@ -30,7 +30,7 @@ from gig.v1 import events_pb2 as events_pb
 
 Event = events_pb.Event
 
-# For this long, a courier can report work on a job that they lost to the queue or to another courier.
+# How long a courier can still report work on a job after it was requeued or reassigned.
 INTERRUPTED_JOB_RETENTION_US = 30 * DAY_US
 
 _TIME_US = attrgetter("time_us")
@@ -44,13 +44,13 @@ def apply(state: MarketState, event: Event) -> None:
     """Apply one event.
 
     Raises:
-        ValueError: The event does not follow the last one, or its time is out of range.
+        ValueError: The event is out of sequence, or its time is out of range.
     """
     sequence = event.sequence
     if sequence != state.sequence + 1:
         raise ValueError(f"event {sequence} cannot follow event {state.sequence}")
 
-    state.time_us = event_time_us(event.time)  # first, because it can raise
+    state.time_us = event_time_us(event.time)  # do this first, because it can raise
     state.sequence = sequence
     body = event.WhichOneof("body") or ""
 
@@ -61,7 +61,7 @@ def apply(state: MarketState, event: Event) -> None:
                 request.digest, request.subject_id, state.time_us, sequence
             )
 
-    # Apply the odometer reading first, because it needs ``unchecked_metres``, which the end of a job resets.
+    # Apply the odometer reading first, because it depends on ``unchecked_metres``, which is reset when a job ends.
     if body in _WITH_ODOMETER:
         step = getattr(event, body)
         if step.HasField("odometer"):
@@ -82,7 +82,7 @@ def apply(state: MarketState, event: Event) -> None:
         if step.HasField("evidence"):
             state.payments.evidence[step.job_id] = copy_message(step.evidence)
 
-    if body in _JOB_ENDINGS:  # a copy frees what the job's life has overwritten
+    if body in _JOB_ENDINGS:  # copying the job frees the memory still used by its overwritten fields
         job_id = getattr(event, body).job_id
         state.jobs[job_id] = copy_message(state.jobs[job_id])
 
@@ -91,9 +91,9 @@ def apply(state: MarketState, event: Event) -> None:
 
 
 def _drop_old_records(state: MarketState) -> None:
-    """Drop old interrupted jobs, and other records older than the policy's ``jobs.memory``.
+    """Drop records that are past their retention period, which for most is the policy's ``jobs.memory``.
 
-    Set ``state.forget_us``, before which no other record can be old enough.
+    Also set ``state.forget_us`` to the earliest time at which another record could expire.
     """
     now_us = state.time_us
     memory_us = state.parameters.memory_us
@@ -106,7 +106,7 @@ def _drop_old_records(state: MarketState) -> None:
         state.client_jobs.remove(job_id)
 
     places_us = min(PLACE_RETENTION_US, duration_us(state.policy.privacy.coarsen_after) or PLACE_RETENTION_US)
-    # For each store: its records in order of time, how to read the time of a record, and how long a record is kept.
+    # Each entry is (records in time order, function that returns a record's time, retention period).
     stores: list[tuple[dict[Any, Any], Callable[[Any], int], int]] = [
         *[(learned.groups, _TIME_US, places_us) for learned in state.learned.times.values()],
         (state.incidents.interrupted, lambda job: timestamp_us(job.time), INTERRUPTED_JOB_RETENTION_US),
@@ -118,7 +118,7 @@ def _drop_old_records(state: MarketState) -> None:
         (state.offers.closed, _TIME_US, memory_us),
     ]
 
-    # Records added from now on are newer than all that are kept.
+    # Records added later are newer than all the remaining ones, so they cannot expire before this time.
     state.forget_us = min(
         now_us + min(places_us, DAY_US),
         (state.ended[0][0] if state.ended else now_us) + memory_us,

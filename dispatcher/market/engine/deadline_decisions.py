@@ -36,7 +36,7 @@ from gig.v1 import events_pb2 as events_pb
 
 @decides(commands.CheckDue)
 def check_due(state: MarketState, request: commands.CheckDue, context: Context) -> str:
-    """Decide what is due, without live positions."""
+    """Process due deadlines without live positions. With ``ends_waiting``, expire all queued jobs instead."""
     if request.ends_waiting:
         for job_id in state.queue:
             _expire_job(state, job_id, context.now_us, context)
@@ -46,9 +46,9 @@ def check_due(state: MarketState, request: commands.CheckDue, context: Context) 
 
 
 def decide_due(state: MarketState, positions: PositionDelta, quarantined: QuarantinedItems, drafts: Drafts) -> None:
-    """Draft the events of each deadline that is due and still applies, unless it is quarantined.
+    """Draft the events for each deadline that is due and still applies, skipping quarantined ones.
 
-    Only decisions about scheduled jobs use the live ``positions``.
+    The live ``positions`` are used only for decisions about scheduled jobs.
     """
     closed_offer_ids = set[str]()
     rated_job_ids = []
@@ -77,14 +77,14 @@ def decide_due(state: MarketState, positions: PositionDelta, quarantined: Quaran
         elif kind is not Due.OFFER:
             _DECIDERS[kind](state, subject_id, drafts.now_us, drafts)
 
-    if rated_job_ids:  # together, because each rating changes the scores from which the next one starts
+    if rated_job_ids:  # release them in one batch, because each rating builds on the scores left by the previous one
         release_ratings(state, rated_job_ids, drafts)
 
 
 def _close_offers(state: MarketState, kind: Due, subject_id: str) -> list[events_pb.OfferAnswered]:
-    """Return the events that close offers at a deadline.
+    """Return the events that close any offers affected by a deadline.
 
-    An offer closes when its job expires. Delaying the expiry until the answer would reveal the offer to the client.
+    Offers are withdrawn when their job expires, because waiting for an answer would reveal the offer to the client.
     """
     if kind is Due.OFFER:
         return [build_answer(state.offers.open[subject_id], courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time")]
@@ -106,7 +106,7 @@ def _expire_job(state: MarketState, job_id: str, _now_us: int, drafts: Drafts) -
 
 
 def end_period(state: MarketState, courier_id: str, now_us: int, drafts: Drafts) -> None:
-    """End a courier's pay period now, with the highest guarantee of all policies in force since it began."""
+    """End a courier's pay period now, applying the highest guarantee among all policies in force during the period."""
     clock = state.clocks[courier_id]
     courier = state.couriers[courier_id]
     work = clock.period_work(courier.state, now_us)
@@ -151,7 +151,7 @@ _DECIDERS: dict[Due, Callable[[MarketState, str, int, Drafts], None]] = require_
 
 
 def find_causing_deadline(event: events_pb.Event) -> tuple[frozenset[Due], str] | None:
-    """Return the deadline that caused an event of ``decide_due``: the kinds that it may have, and its subject's id."""
+    """Return the possible kinds and the subject ID of the deadline behind a ``decide_due`` event, or None."""
     match event.WhichOneof("body"):
         case "offer_answered":
             return frozenset({Due.OFFER}), event.offer_answered.offer_id

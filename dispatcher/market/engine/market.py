@@ -67,7 +67,7 @@ _FEATURES = (
     "series",
     "shared",
 )
-# Importing the modules of the features registers their rules.
+# Importing the feature modules registers their rules.
 for _feature in _FEATURES:
     for _module in iter_modules(import_module(f"dispatcher.market.{_feature}").__path__):
         import_module(f"dispatcher.market.{_feature}.{_module.name}")
@@ -81,10 +81,10 @@ _PREPARERS: dict[Kind, Callable[[MarketState, Any, Context], None]] = {
 
 
 class Market:
-    """A deterministic state machine. Callers pass the time, in integer microseconds.
+    """An event-sourced market. It is deterministic, so callers supply the time, in integer microseconds.
 
-    ``decide`` and ``settle`` return events and change nothing. ``apply`` changes the state, and never refuses an event.
-    Read the state through ``dispatcher.market.queries``.
+    ``decide`` and ``settle`` return events without changing the state. ``apply`` updates the state and never rejects
+    a logged event. Use ``dispatcher.market.queries`` to read the state.
     """
 
     def __init__(self, state: MarketState | None = None) -> None:
@@ -92,42 +92,42 @@ class Market:
 
     @classmethod
     def restore(cls, saved: snapshot_pb.MarketSnapshot) -> Market:
-        """Return the market of a snapshot."""
+        """Restore a market from a snapshot."""
         return cls(snapshot.restore(saved))
 
     @classmethod
     def new(cls, roads: Roads | None = None, plugins: Plugins = NO_PLUGINS) -> Market:
-        """Return an empty market.
+        """Create an empty market.
 
         Args:
-            roads: As for ``use_roads``.
-            plugins: The market's pricing and advice.
+            roads: The road data. See ``use_roads``.
+            plugins: The market's pricing and advice plugins.
         """
         return cls(MarketState(roads=roads or Roads(), plugins=plugins))
 
     @classmethod
     def replay(cls, events: Iterable[Event]) -> Market:
-        """Return the market that follows from a log."""
+        """Rebuild a market by replaying its events."""
         market = cls()
         market.apply(events)
         return market
 
     @staticmethod
     def has_rule(kind: Kind) -> bool:
-        """Return whether a rule decides this class of requests, or this kind of intervention."""
+        """Return whether a rule is registered for this request type or intervention kind."""
         return kind in RULES
 
     def decide_opening(
         self, market_id: str, policy: policy_pb.Policy, now_us: int, zones_geojson: str = "", *, secret: bytes
     ) -> list[Event]:
-        """Return the first events of a new market.
+        """Return the events that open a new market.
 
         Args:
-            market_id: The id of the market.
-            policy: Its first policy.
+            market_id: The market's ID.
+            policy: The initial policy.
             now_us: The market time, in microseconds.
-            zones_geojson: Its zones as GeoJSON, or empty.
-            secret: The key of its hashes, ids.SECRET_BYTES long.
+            zones_geojson: The zones as GeoJSON, or an empty string for none.
+            secret: The key for the market's keyed hashes, ids.SECRET_BYTES bytes long.
         """
         nudges.check_advice_ticks(self.state, policy)
 
@@ -150,16 +150,16 @@ class Market:
     def decide_resumption(
         self, now_us: int, *, secret: bytes, lost_events: int = 0, restored: bool = False
     ) -> list[Event]:
-        """Return the event of a market that is served again. It records the outage, for which no person is at fault.
+        """Return the event that resumes a market after an outage, recording downtime for which nobody is at fault.
 
         Args:
             now_us: The market time, in microseconds.
-            secret: Used only if the log holds no secret yet.
-            lost_events: As in MarketResumed.
-            restored: As in MarketResumed.
+            secret: The secret to use if the log does not contain one yet.
+            lost_events: The number of acknowledged events known to have been lost in a failover or restore.
+            restored: Whether the log has just been restored from a backup.
 
         Raises:
-            PolicyError: The policy lacks its roads.
+            PolicyError: The road data that the policy requires is missing.
         """
         check_roads(self.state.policy, self.state.roads)
 
@@ -178,34 +178,34 @@ class Market:
 
     @property
     def market_id(self) -> str:
-        """Return the id of the market; empty before it is opened."""
+        """Return the market's ID, or an empty string if it has not been opened yet."""
         return self.state.market_id
 
     @property
     def sequence(self) -> int:
-        """Return the sequence of the last event that was applied."""
+        """Return the sequence number of the last applied event."""
         return self.state.sequence
 
     @property
     def time_us(self) -> int:
-        """Return the market time of the last event that was applied, in microseconds."""
+        """Return the market time of the last applied event, in microseconds."""
         return self.state.time_us
 
     @property
     def secret(self) -> bytes:
-        """Return the market's secret, from which the pseudonyms of the change feed follow."""
+        """Return the market's secret, from which the change feed's pseudonyms are derived."""
         return self.state.secret
 
     def derive_id(self, *parts: str) -> str:
-        """Return an identifier that depends on the market and these strings alone, and does not reveal them."""
+        """Derive a stable, market-specific ID from the given strings without revealing them."""
         return derive_id(self.state.market_id, self.state.secret, *parts)
 
     def derive_key(self, *parts: str) -> bytes:
-        """Return a key that depends on the market's secret and these strings alone, and reveals neither."""
+        """Derive a stable key from the market's secret and the given strings without revealing either."""
         return keyed_hash(self.state.secret, pack(parts), SECRET_BYTES)
 
     def find_subject(self, request_key: RequestKey | None) -> str | None:
-        """Return the id that an earlier call with this key returned, or None. Raise RequestReused for new content."""
+        """Return the ID from an earlier request with this key, or None. Raise RequestReused if the requests differ."""
         if request_key is None:
             return None
 
@@ -213,33 +213,33 @@ class Market:
         return None if earlier is None else earlier.subject_id
 
     def get_request_sequence(self, request_key: RequestKey) -> int:
-        """Return the sequence of the event that carries this key. Raise NotFound before the call is applied."""
+        """Return the sequence number of the event with this key, or raise NotFound if it has not been applied."""
         earlier = self.state.requests.find_earlier(self.state.secret, request_key)
         if earlier is None:
             raise NotFound("request", request_key.name[-1])
         return earlier.sequence
 
     def use_phones(self, phones: Phones) -> None:
-        """From now on, hold the money that the positions of these phones do not support."""
+        """Start checking work against GPS data from ``phones``, holding any money that the data does not support."""
         self.state.phones = phones
 
     def use_roads(self, roads: Roads) -> None:
-        """Use these roads from the next ``decide_opening`` or ``decide_resumption`` on.
+        """Switch to this road data, effective from the next ``decide_opening`` or ``decide_resumption``.
 
-        ``apply`` then adds legs to the events.
+        ``apply`` will then record the road legs that it looks up in each event.
         """
         self.state.roads = roads
         if self.state.policy.version:
             self.state.renew_travel()
 
     def count_time_away(self, now_us: int) -> None:
-        """Count the time online that the phones' positions do not support. Call it every few seconds."""
+        """Accumulate the online time that couriers' GPS data does not support. Call this every few seconds."""
         evidence.count_time_away(self.state, now_us)
 
     def iter_preparations(self, command: Command, now_us: int) -> Iterator[list[Event]]:
-        """Yield the events that must precede the decision of a command. Apply each list before you take the next.
+        """Yield the events that must be applied before a command is decided. Apply each batch before taking the next.
 
-        Only a report about a job that has left its courier needs such events.
+        These are needed only for reports about a job that is no longer assigned to the courier.
         """
         prepare = _PREPARERS.get(command.kind)
         if prepare is None:
@@ -251,7 +251,7 @@ class Market:
             if not context.events:
                 return
 
-            if context.events[0].HasField("operator_acted"):  # only a cancellation has money
+            if context.events[0].HasField("operator_acted"):  # only a cancellation involves money
                 settlement.settle(self.state, context, now_us)
                 accounts.book(self.state, context.events)
             else:
@@ -260,17 +260,17 @@ class Market:
             yield context.events
 
     def decide(self, command: Command, now_us: int) -> list[Event]:
-        """Decide a command, without changing the state.
+        """Decide which events a command produces, without changing the state.
 
         Args:
-            command: The request, with its caller and its idempotency key.
+            command: The request, with its caller and idempotency key.
             now_us: The market time, in microseconds.
 
         Returns:
-            The events to apply. A repeated call has none.
+            The events to apply, or an empty list if the command is a retry.
 
         Raises:
-            DispatchError: The market refuses the command.
+            DispatchError: The command is rejected.
         """
         state = self.state
         request_key = command.request_key
@@ -289,7 +289,7 @@ class Market:
         return context.events
 
     def find_late_refusal(self, command: Command) -> Exception | None:
-        """Return the error for an applied answer whose offer was withdrawn instead of accepted, or None."""
+        """Return the error to report if an applied answer resulted in the offer being withdrawn, otherwise None."""
         request = command.request
         if not isinstance(request, courier_pb.AnswerOfferRequest):
             return None
@@ -301,36 +301,36 @@ class Market:
         return couriers.build_closed_offer_error(self.state, request.answer.offer_id, request.courier_id)
 
     def apply(self, events: Iterable[Event]) -> None:
-        """Change the state by events that follow the last one."""
+        """Apply events to the state. They must continue from the last applied event without a gap."""
         for event in events:
             apply.apply(self.state, event)
 
     def open_round(
         self, positions: PositionDelta, now_us: int, quarantined: QuarantinedItems = NO_QUARANTINE
     ) -> Round | None:
-        """Return the round to solve now, or None if no job waits or no courier is free."""
+        """Return the next round to solve, or None if there are no waiting jobs or no available couriers."""
         return rounds.open_round(self.state, positions, now_us, quarantined)
 
     def build_pickup_queries(self, round_: Round, assignment: Assignment) -> list[RouteQuery]:
-        """Return the router queries to run before ``settle``. The offers use the routes that have arrived by then."""
+        """Return the router queries to run before ``settle``, which uses whichever routes have arrived by then."""
         return rounds.build_pickup_queries(self.state, round_, assignment)
 
     def settle(
         self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None
     ) -> list[Event]:
-        """Return the events of a solved round: the round and its offers.
+        """Return the events that record a solved round and make its offers.
 
         Args:
-            round_: The round, as it was opened.
+            round_: The result of ``open_round``.
             assignment: The solver's result for that round.
             now_us: The market time, in microseconds.
-            on_failure: Receives the causes and the error of each offer that cannot be made, which is then left out.
-                Without it, the error is raised.
+            on_failure: Called with the causes and the error for each offer that cannot be made, which is then skipped.
+                If omitted, the error is raised.
         """
         drafts = Drafts(self.state, now_us)
         try:
             rounds.settle_round(self.state, round_, assignment, now_us, drafts)
-        except Exception:  # a damaged job or courier can raise any exception
+        except Exception:  # a corrupt job or courier record can cause any exception
             if on_failure is None:
                 raise
             failures = unfilled.find_unfillable_edges(self.state, round_, assignment, now_us)
@@ -348,9 +348,9 @@ class Market:
     def check_due(
         self, positions: PositionDelta, now_us: int, quarantined: QuarantinedItems = NO_QUARANTINE
     ) -> list[Event]:
-        """Return the events of everything that is due, as the command CheckDue, with live positions.
+        """Return the events for all due deadlines.
 
-        Decisions about scheduled jobs need positions.
+        Unlike the CheckDue command, this uses live positions, which are needed for decisions about scheduled jobs.
         """
         drafts = Drafts(self.state, now_us)
         deadline_decisions.decide_due(self.state, positions, quarantined, drafts)
@@ -360,20 +360,20 @@ class Market:
         return drafts.events
 
     def surge_is_due(self, now_us: int) -> bool:
-        """Return whether the policy has surge and its next tick is due."""
+        """Return whether surge pricing is enabled and its next tick is due."""
         return multipliers.is_due(self.state, now_us)
 
     def tick_surge(
         self, positions: PositionDelta, now_us: int, quarantined: QuarantinedItems = NO_QUARANTINE
     ) -> list[Event]:
-        """Return the events of a surge tick: nudges by the current multipliers, and new multipliers."""
+        """Return the events for a surge tick: nudges based on the current multipliers, then the new multipliers."""
         drafts = Drafts(self.state, now_us)
         nudges.update_nudges(self.state, positions, now_us, drafts, quarantined)
         multipliers.update_surge(self.state, positions, now_us, drafts, quarantined)
         return drafts.events
 
     def close_advice(self, positions: PositionDelta, now_us: int) -> list[Event]:
-        """Return the events that close advice on where to wait which has ended."""
+        """Return the events that close any advice on where to wait that no longer applies."""
         drafts = Drafts(self.state, now_us)
         advice.close(self.state, positions, now_us, drafts)
         return drafts.events
@@ -388,7 +388,7 @@ class Market:
         for_client: bool = False,
         language: Language = ENGLISH,
     ) -> transparency_pb.ExplainWaitResponse:
-        """Return how many couriers each eligibility filter removes for a waiting job. Changes nothing."""
+        """Return how many couriers each eligibility filter excludes for a waiting job."""
         return waits.explain_wait(self.state, job_id, positions, now_us, quarantined, language, for_client=for_client)
 
     def estimate_availability(
@@ -399,16 +399,16 @@ class Market:
         now_us: int,
         quarantined: QuarantinedItems = NO_QUARANTINE,
     ) -> availability.Availability:
-        """Estimate how many couriers are near a pickup, and how long a new job would wait. Changes nothing."""
+        """Estimate how many couriers are near a pickup and how long a new job would wait."""
         return availability.estimate_availability(self.state, pickup, kind, positions, now_us, quarantined)
 
     def surge_percent(self, pickup: types_pb.Position, kind: types_pb.JobKind.ValueType, now_us: int) -> int:
-        """Return the multiplier for a new job at a pickup. Raise InvalidField if the market does not serve it."""
+        """Return the surge percentage for a new job at a pickup. Raise InvalidField if the pickup is not served."""
         availability.check_pickup(self.state, pickup, kind)
         return multipliers.surge_at(self.state, kind, pickup.latitude, pickup.longitude, now_us).percent
 
     def build_pair_problem(self, job_id: str, courier_id: str, positions: PositionDelta, now_us: int) -> Problem:
-        """Return the matching problem of one job and one courier alone."""
+        """Build a matching problem that contains only one job and one courier."""
         return waits.build_pair_problem(self.state, job_id, courier_id, positions, now_us)
 
     def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
@@ -416,13 +416,13 @@ class Market:
         return self.state.next_due(skip)
 
     def due_by(self, now_us: int) -> list[DueEntry]:
-        """Return the deadlines that are due, earliest first, including those that cannot be checked."""
+        """Return the deadlines that are due, earliest first, including any whose validity cannot be checked."""
         return self.state.due_by(now_us, lenient=True)
 
     def courier_view(self, courier_id: str) -> courier_pb.Courier:
-        """Return a copy of a courier's record, with position, clocks of the shift and place in a queue.
+        """Return a copy of a courier's record, including their position, shift times and queue position.
 
-        For a courier who is offline, it has neither position nor destination.
+        The position and destination are omitted for offline couriers.
         """
         view = copy_message(self.state.courier(courier_id))
         number = self.state.courier_index[courier_id]
@@ -441,17 +441,17 @@ class Market:
         return view
 
     def snapshot(self) -> snapshot_pb.MarketSnapshot:
-        """Return the whole state as one message."""
+        """Return the entire state as a snapshot message."""
         return snapshot.save(self.state)
 
-    # --- maintenance: afterwards the state equals that of the rewritten log
+    # --- Maintenance: bringing the state in line with a rewritten log
 
     def rename_person(self, erased: Erased, touched: TouchedRecords) -> None:
-        """Replace an erased person's id by the pseudonym, as in the rewritten log."""
+        """Replace an erased person's ID with their pseudonym, to match the rewritten log."""
         renaming.rename_person(self.state, erased, touched)
 
     def continue_as(self, other: Market) -> None:
-        """Take the state of another copy of this market, which must have applied the same number of events."""
+        """Adopt the state of another copy of this market, which must be at the same sequence number."""
         assert other.sequence == self.sequence, "the copy has caught up"
         other.state.phones = self.state.phones
         other.use_roads(self.state.roads)

@@ -8,9 +8,9 @@ from dispatcher.market.state.market import MarketState
 
 
 def rename_person(state: MarketState, erased: Erased, touched: TouchedRecords) -> None:
-    """Replace a person's id by their pseudonym. ``touched`` lists the records that mention the person.
+    """Replace a person's ID with their pseudonym. ``touched`` lists the records that mention the person.
 
-    The cost grows with the person's records, the number of couriers and the recent requests.
+    The running time grows with the number of those records, of couriers and of recent requests.
     """
     for job_id, job in select_records(state.jobs, touched.jobs).items():
         redact_record(job, erased)

@@ -35,38 +35,38 @@ from gig.v1 import events_pb2 as events_pb
 from matching.solve.assignment import Assignment
 from matching.solve.planning.bookings import PLAN_INTERVAL_S
 
-# Market seconds between checks of all couriers' positions and signs of life.
+# Interval between checks of every courier's position and last contact, in seconds of market time.
 CHECK_INTERVAL_S = 5
 
 WITH_JOB = courier_pb.COURIER_STATE_WITH_JOB
 
 
 class PositionSource(Protocol):
-    """A source of positions and signs of life. The methods take courier ``numbers``, shape (n,), int64."""
+    """Provides couriers' positions and last contact times. ``numbers`` are courier numbers, shape (n,), int64."""
 
     def get_delta(self, numbers: Ints, now_us: int) -> PositionDelta:
-        """Return the positions that differ from those on the log."""
+        """Return the positions that differ from those in the log."""
 
     def positions_e7(self, numbers: Ints, now_us: int) -> tuple[Ints, Ints]:
-        """Return latitude and longitude of each courier, fixed-point degrees, shape (n,) each."""
+        """Return the couriers' latitudes and longitudes in fixed-point degrees, each of shape (n,)."""
 
     def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
-        """Return when each courier was last heard, market time in microseconds. An open stream counts as now."""
+        """Return each courier's last contact as market time in microseconds, or ``now_us`` if their stream is open."""
 
     def find_quiet(self, numbers: Ints, since_us: int) -> Ints:
-        """Return the couriers who may not have been heard since a market time. Must be fast for a whole fleet."""
+        """Return the couriers who may have been silent since ``since_us``. This must be fast for an entire fleet."""
 
     def stale_online(self, now_us: int) -> frozenset[int]:
-        """Return the numbers of couriers online whose position is too old for matching."""
+        """Return the courier numbers of online couriers whose position is too old for matching."""
 
 
 class SimulatedPositions:
-    """Positions for replays and tests: always fresh, and nobody falls silent.
+    """A position source for replays and tests, in which positions are always fresh and phones never go silent.
 
     Args:
         market: Returns the market.
-        get_delta: Returns the positions at a market time (microseconds) that differ from those on the log. By default,
-            none do.
+        get_delta: Returns the positions that differ from those in the log at a given market time, in microseconds.
+            The default reports no differences.
     """
 
     def __init__(
@@ -87,39 +87,39 @@ class SimulatedPositions:
     def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
         return np.full(numbers.size, now_us, np.int64)
 
-    def find_quiet(self, numbers: Ints, since_us: int) -> Ints:  # noqa: ARG002 - only last_heard_us decides
+    def find_quiet(self, numbers: Ints, since_us: int) -> Ints:  # noqa: ARG002 - last_heard_us does the filtering
         return numbers
 
-    def stale_online(self, now_us: int) -> frozenset[int]:  # noqa: ARG002 - none at any time
+    def stale_online(self, now_us: int) -> frozenset[int]:  # noqa: ARG002 - positions are never stale
         return frozenset()
 
 
 class Chore(IntEnum):
-    """The market's own work beside rounds, in the order in which it is carried out."""
+    """A kind of background work other than matching rounds. Chores run in the order listed."""
 
-    # Phones that fall silent after a pickup, or are heard again.
+    # Detect phones that have gone silent after a pickup, or have reconnected.
     CONTACT = 0
-    # Time-outs, expiries, scheduled jobs, pay periods, standing, announced policies.
+    # Process deadlines: timeouts, expiries, scheduled jobs, pay periods, standing and announced policies.
     DUE = 1
-    # Surge multipliers and nudges, including the end of advice on where to wait.
+    # Update surge multipliers and nudges, and close advice on where to wait.
     SURGE = 2
-    # Couriers who have been silent for the policy's limit go offline.
+    # End forgotten shifts, and take couriers offline once they have been silent for the policy's limit.
     SILENCE = 3
-    # Couriers enter and leave queue zones.
+    # Track couriers entering and leaving queue zones.
     ZONE_QUEUES = 4
 
 
-# Returns the events of one decision: about one courier, or about the whole market.
+# Makes one decision, about a single courier or the whole market, and returns its events.
 Decision = Callable[[], list[events_pb.Event]]
 
 
 class Scheduler:
-    """Schedules the due work of one market. Create a new scheduler after a reload from the log.
+    """Schedules one market's rounds and chores. Create a new scheduler whenever the market is reloaded.
 
     Args:
         market: The market to drive.
-        start_us: The start of the first batch window, market time in microseconds.
-        chores: The kinds of work that a ``step`` carries out.
+        start_us: The start of the first batch window, as market time in microseconds.
+        chores: The chores that ``step`` runs.
     """
 
     def __init__(self, market: Market, start_us: int, chores: tuple[Chore, ...] = tuple(Chore)) -> None:
@@ -127,29 +127,29 @@ class Scheduler:
         self._chores = chores
         self._window_start_us = start_us
         self._is_first_round = True
-        # A fingerprint of the last round, to recognise a repetition: its participants and the counts of its filters,
-        # if it had no eligible pair; or its participants and choices, if it only proposed.
+        # A fingerprint of the last round, used to detect repeats. It covers the participants, plus either the filter
+        # counts (if no pair was eligible) or the proposals (if the round only made proposals).
         self._last_fingerprint: Hashable = None
-        # The result of ``find_obstacles`` for the last round, while it still holds.
+        # The last round's result from ``find_obstacles``, kept for as long as it remains valid.
         self._obstacles: Hashable = None
-        # The time of the last round. While only scheduled jobs wait, rounds are further apart than batch windows.
+        # When the last round ran. If only scheduled jobs are waiting, rounds run less often than every batch window.
         self._last_round_us = 0
         self._last_round_sequence = 0
         self._next_check_us = 0
         self._presence = Presence()
 
-        # Queues on the log stay as they are until positions show otherwise.
+        # Assume that couriers are still in the queues recorded in the log until their positions show otherwise.
         state = market.state
         for index, name in enumerate(state.zones.queue_names):
             for courier_id in state.zone_queues.by_zone.get(name, ()):
                 self._presence.start(state.courier_index[courier_id], index, start_us // 1000)
 
-    # --- work beside rounds
+    # --- Chores
 
     def step(self, positions: PositionSource, now_us: int) -> Iterator[list[events_pb.Event]]:
-        """Yield the events of all work that is due, decision by decision. Apply each before asking for the next.
+        """Run all due chores, yielding each decision's events. Apply them before advancing the iterator.
 
-        Decisions that the market refuses, because something else changed at the same time, are left out.
+        Decisions that the market rejects because of a concurrent change are skipped.
         """
         for chore in self._chores:
             if not self.is_due(chore, now_us):
@@ -165,7 +165,7 @@ class Scheduler:
         self.end_step(now_us)
 
     def is_due(self, chore: Chore, now_us: int, quarantined: QuarantinedItems = NO_QUARANTINE) -> bool:
-        """Return whether there is work of this kind at ``now_us`` (market time, microseconds)."""
+        """Return whether a chore is due at ``now_us`` (market time in microseconds)."""
         state = self._market.state
         check_is_due = now_us >= self._next_check_us
 
@@ -185,16 +185,16 @@ class Scheduler:
                 return now_us >= queue_check_us
 
     def end_step(self, now_us: int) -> None:
-        """Record that all work that was due has been carried out."""
+        """Record that all due chores have run."""
         if now_us >= self._next_check_us:
             self._next_check_us = now_us + CHECK_INTERVAL_S * SECOND
 
     def iter_decisions(
         self, chore: Chore, positions: PositionSource, now_us: int, quarantined: QuarantinedItems = NO_QUARANTINE
     ) -> Iterator[Decision]:
-        """Yield the decisions of a kind of work that is due. Apply the events of each before the next.
+        """Yield the decisions for a due chore. Apply each decision's events before taking the next.
 
-        Deadlines that are ``quarantined`` are left out.
+        Quarantined deadlines are skipped.
         """
         match chore:
             case Chore.CONTACT:
@@ -214,9 +214,9 @@ class Scheduler:
                 yield partial(self._observe_queues, positions, now_us)
 
     def idle_until_us(self, now_us: int) -> int:
-        """Return the market time of the next work beside rounds, if no event is applied before.
+        """Return the market time at which the next chore is due, assuming that no events are applied before then.
 
-        Return 0 while a phone is silent, because it can be heard again at any time.
+        Return 0 while any phone is silent, because it could reconnect at any time.
         """
         state = self._market.state
         if state.silent:
@@ -229,20 +229,20 @@ class Scheduler:
         return self._next_due_us(min(self._next_check_us, tick_us))
 
     def has_matches_to_make(self) -> bool:
-        """Return whether a job is scheduled or waits for an offer or an answer, so that rounds have work."""
+        """Return whether any job is scheduled, queued or awaiting an answer to an offer."""
         state = self._market.state
         return bool(state.queue or state.offers.open or state.scheduled)
 
     def participants(self) -> Hashable:
-        """Return a value that changes when the waiting jobs, the free couriers or anyone's number of jobs change."""
+        """Return a value that changes whenever the waiting jobs, available couriers or couriers' job counts do."""
         state = self._market.state
         return tuple(state.queue), state.columns.available.tobytes(), state.columns.jobs.tobytes()
 
     def next_us(self, now_us: int, rounds_after_us: int = 0) -> int | None:
-        """Return the market time of the next work or round after ``now_us``, or None.
+        """Return the market time of the next chore or round after ``now_us``, or None.
 
-        Use it only if couriers never fall silent: it includes periodic checks only for queue zones.
-        Rounds up to ``rounds_after_us`` do not count.
+        Use this only if couriers never go silent, because periodic checks are included only for queue zones.
+        Rounds at or before ``rounds_after_us`` are ignored.
         """
         state = self._market.state
         next_us = NEVER
@@ -262,14 +262,14 @@ class Scheduler:
         return None if next_us == NEVER else next_us
 
     def quiet_until_us(self) -> int:
-        """Return a market time before which neither work nor a round is due, if no event is applied before.
+        """Return a market time before which no chore or round is due, assuming that no events are applied meanwhile.
 
-        Like ``next_us``, it assumes that couriers never fall silent. It is faster, but may return too early a time.
+        Like ``next_us``, this assumes that couriers never go silent. It is faster, but only gives a lower bound.
         """
         return min(self._window_end_us(), *self._next_periodic_us(), self._market.state.due.earliest_us(NEVER))
 
     def _next_plan_us(self) -> int:
-        """Return from when on scheduled jobs alone are worth a round, in market time."""
+        """Return the earliest market time at which a round is worth running just for scheduled jobs."""
         state = self._market.state
         first_us = min(state.scheduled.values(), default=NEVER) - PLAN_HORIZON_US
         # A pinned job can be due as soon as its courier confirms it or comes online.
@@ -278,9 +278,9 @@ class Scheduler:
         return max(first_us, self._last_round_us + round(PLAN_INTERVAL_S * SECOND))
 
     def _next_periodic_us(self) -> tuple[int, int]:
-        """Return the market time of the next surge tick, and of the next check of queues; NEVER without them.
+        """Return the market times of the next surge tick and the next queue check, each NEVER if it is not needed.
 
-        A queue can be left over from a removed zone.
+        Queue checks continue without queue zones if a queue is left over from a removed zone.
         """
         state = self._market.state
         tick_us = (
@@ -301,10 +301,10 @@ class Scheduler:
         due_us = state.next_due(quarantined.deadlines)
         return limit_us if due_us is None else min(due_us, limit_us)
 
-    # --- rounds
+    # --- Rounds
 
     def round_is_due(self, now_us: int) -> bool:
-        """Return whether a batch window has ended and no round has begun since."""
+        """Return whether a batch window has ended and no round has started since."""
         return now_us >= self._window_end_us()
 
     def until_round_us(self, now_us: int) -> int:
@@ -312,19 +312,19 @@ class Scheduler:
         return max(self._window_end_us() - now_us, 0)
 
     def begin_round(self, now_us: int) -> None:
-        """Begin the next batch window. Windows have a fixed length: a slow solver does not delay them."""
+        """Start the next batch window. Windows have a fixed length, so a slow solver does not shift them."""
         self._window_start_us = self._last_window_end_us(now_us)
         self._is_first_round = False
 
     def skip_windows(self, now_us: int) -> None:
-        """Skip the windows that ended before ``now_us``, in which there was nothing to decide."""
+        """Skip the idle batch windows that ended before ``now_us``."""
         if self._window_end_us() < now_us:
             self._window_start_us = self._last_window_end_us(now_us - 1)
             self._is_first_round = False
 
     @property
     def is_stuck(self) -> bool:
-        """Whether the last round was known to have no eligible pair, so that the scheduler skips its repetitions."""
+        """Whether the last round had no eligible pair, in which case rounds are skipped until the obstacles change."""
         return self._obstacles is not None
 
     def open_round(
@@ -332,13 +332,13 @@ class Scheduler:
     ) -> Round | None:
         """Return the current matching problem, or None if there is nothing to decide.
 
-        Solve it, then apply the events of ``settle_round``. There is also nothing to decide while the same obstacles
-        as in the last round rule out every pair.
+        Solve it, then apply the events from ``settle_round``. None is also returned while every pair is still ruled
+        out by the same obstacles as in the last round.
 
         Args:
             positions: The source of live positions.
             now_us: The market time, in microseconds.
-            quarantined: The jobs and couriers to leave out.
+            quarantined: The jobs and couriers to exclude.
         """
         if not self._market.state.queue and now_us < self._next_plan_us():
             return None
@@ -355,17 +355,17 @@ class Scheduler:
     def settle_round(
         self, round_: Round, assignment: Assignment, now_us: int, on_failure: OnFailure | None = None
     ) -> list[events_pb.Event]:
-        """Return the events of a solved round: its record and its offers.
+        """Return the events that record a solved round and make its offers.
 
-        A round without any eligible pair has no events if it repeats the one before. Otherwise a job that nobody can
-        serve would let the log grow for ever. The same holds for a round that only repeats its proposals, or
-        that only keeps the plan of booked work.
+        A round with no eligible pairs produces no events if it repeats the previous one, since a job that nobody can
+        serve would otherwise grow the log indefinitely. The same applies to a round that merely repeats its proposals
+        or leaves the plan for booked work unchanged.
 
         Args:
             round_: The result of ``open_round``.
             assignment: The solver's result for that round.
             now_us: The market time, in microseconds.
-            on_failure: As for ``Market.settle``.
+            on_failure: See ``Market.settle``.
         """
         candidates = assignment.candidates
         previous = self._last_fingerprint
@@ -421,16 +421,16 @@ class Scheduler:
             return end_us
         return self._last_window_end_us(now_us) + self._market.state.parameters.batch_window_us
 
-    # --- each kind of work
+    # --- Individual chores
 
     def _iter_contact_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
-        """Check silent phones. Check for regained contact first, so that a sign of life always saves the job."""
+        """Check silent phones. Regained contact is checked first, so that reconnecting always saves the job."""
         state = self._market.state
         for courier_id, heard_us in self._get_last_heard(list(state.silent), positions, now_us):
             yield partial(self._regain_or_end, courier_id, heard_us, now_us)
 
         if now_us >= self._next_check_us:
-            # A phone last heard exactly at the limit counts as silent.
+            # A phone whose last contact was exactly at the limit counts as silent.
             before_us = now_us - duration_us(state.policy.jobs.lost_contact.task_after) + 1
             # Unlike ``online_numbers``, this includes couriers who are ending their shift.
             numbers = self._market.state.columns.numbers_with_jobs()
@@ -452,7 +452,7 @@ class Scheduler:
         return self._market.decide(Command(request), now_us)
 
     def _iter_silence_decisions(self, positions: PositionSource, now_us: int) -> Iterator[Decision]:
-        """Take couriers offline who have been silent for the policy's limit. Picked-up jobs continue."""
+        """Take couriers offline once they have been silent for the policy's limit. Picked-up jobs continue."""
         before_us = now_us - duration_us(self._market.state.policy.couriers.silence_limit)
         numbers = self._market.state.columns.online_numbers()
         for courier_id, _ in self._find_silent_couriers(numbers, before_us, positions, now_us):
@@ -464,7 +464,7 @@ class Scheduler:
         return self._market.decide(Command(commands.EndSilentShift(courier_id=courier_id)), now_us)
 
     def _iter_long_shift_decisions(self, now_us: int) -> Iterator[Decision]:
-        """End the forgotten shifts of couriers who are paid by the hour. Silence does not end their shifts."""
+        """End hourly couriers' forgotten shifts, which the silence limit does not cover."""
         state = self._market.state
         for number in sorted(state.columns.hourly):
             courier = state.couriers[state.columns.ids[number]]
@@ -475,7 +475,7 @@ class Scheduler:
     def _find_silent_couriers(
         self, numbers: Ints, before_us: int, positions: PositionSource, now_us: int
     ) -> list[tuple[str, int]]:
-        """Return the id and last contact time of each courier who was last heard before ``before_us``."""
+        """Return the ID and last contact time of each courier whose last contact was before ``before_us``."""
         columns = self._market.state.columns
         numbers = positions.find_quiet(numbers, before_us)
         heard_us = positions.last_heard_us(numbers, now_us)
@@ -483,7 +483,7 @@ class Scheduler:
         return [(columns.ids[numbers.item(row)], heard_us.item(row)) for row in rows.tolist()]
 
     def _get_last_heard(self, courier_ids: list[str], positions: PositionSource, now_us: int) -> list[tuple[str, int]]:
-        """Return when each of these couriers was last heard."""
+        """Return the ID and last contact time of each of the given couriers."""
         if not courier_ids:
             return []
 
@@ -508,7 +508,7 @@ class Scheduler:
         return self._market.close_advice(delta, now_us)
 
     def _observe_queues(self, positions: PositionSource, now_us: int) -> list[events_pb.Event]:
-        """Update the queues of zones."""
+        """Update the zone queues from couriers' current positions."""
         state = self._market.state
         numbers = state.columns.available_numbers()
         latitude, longitude = positions.positions_e7(numbers, now_us)
@@ -521,7 +521,7 @@ class Scheduler:
     def _gather_inputs(
         self, positions: PositionSource, now_us: int, quarantined: QuarantinedItems
     ) -> tuple[PositionDelta, QuarantinedItems]:
-        """Return the positions to use, and what to leave out, including couriers whose position is too old."""
+        """Return the live positions and the items to exclude, which include couriers with stale positions."""
         stale = positions.stale_online(now_us) - quarantined.couriers
         if stale != quarantined.stale:
             quarantined = replace(quarantined, stale=stale)

@@ -27,7 +27,7 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 
 
 def save(state: MarketState) -> snapshot_pb.MarketSnapshot:
-    """Return the state as a message."""
+    """Convert the state to a snapshot message."""
     saved = snapshot_pb.MarketSnapshot(
         sequence=state.sequence,
         time=timestamp(state.time_us),
@@ -65,7 +65,7 @@ def _save_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> Non
 
         row = saved.courier_columns.add(courier_number=number)
         if courier.state == courier_pb.COURIER_STATE_OFFLINE and not courier.job_ids:
-            # A snapshot must not keep positions longer than the log, and ended work needs no positions.
+            # Snapshots must not retain positions for longer than the log does, and finished work does not need them.
             saved.couriers[-1].ClearField("destination")
             saved.clocks[-1].ClearField("counted_position")
             saved.clocks[-1].ClearField("counted_position_time")
@@ -81,7 +81,7 @@ def _save_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> Non
 
 
 def restore(saved: snapshot_pb.MarketSnapshot) -> MarketState:
-    """Return the saved state. Its records are copies, because one shared record keeps all of ``saved`` alive."""
+    """Rebuild the state from a snapshot. Records are copied, because sharing one would keep all of ``saved`` alive."""
     features: dict[str, Any] = {name: feature.restore(saved) for name, feature in FEATURES.items()}
     state = MarketState(
         sequence=saved.sequence,
@@ -130,7 +130,7 @@ def _restore_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> 
         columns.latitude_e7[number] = row.latitude_e7
         columns.longitude_e7[number] = row.longitude_e7
         columns.position_us[number] = timestamp_us(row.position_time)
-        has_start = row.HasField("start_latitude_e7")  # not for a courier who is offline
+        has_start = row.HasField("start_latitude_e7")  # unset for offline couriers
         columns.start_latitude_e7[number] = row.start_latitude_e7 if has_start else NOWHERE
         columns.start_longitude_e7[number] = row.start_longitude_e7 if has_start else NOWHERE
 
@@ -154,7 +154,7 @@ def _restore_couriers(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> 
 
 
 def _restore_due(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None:
-    """Compute the deadlines, which follow from the rest of the state."""
+    """Recompute the deadlines from the rest of the state."""
     for person_id in state.standing.findings:
         state.due.push(state.time_us, Due.STANDING, person_id)
 

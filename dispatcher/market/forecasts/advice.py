@@ -23,19 +23,19 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
-# The longest travel that advice asks for.
+# The longest trip that a courier will be advised to make.
 MAX_TRAVEL_S = 20 * 60
-# A move must save at least this much time, because nobody pays for it.
+# A move must save at least this much time, because the trip is unpaid.
 MIN_GAIN_S = 2 * 60
-# A cell needs this many jobs in its history, so that advice shows no single client.
+# A cell needs at least this many past jobs, so that advice cannot reveal an individual client.
 MIN_KNOWN_JOBS = 10
-# Counts of couriers are rounded up to this, so that advice shows no single courier.
+# Courier counts are rounded up to a multiple of this, so that advice cannot reveal an individual courier.
 COURIER_STEP = 5
 
 
 @decides(commands.RequestAdvice)
 def advise(state: MarketState, request: commands.RequestAdvice, context: Context) -> str:
-    """Draft advice, unless the courier has some or no cell within reach has enough jobs.
+    """Draft advice on where to wait, unless the courier already has some or no cell within reach has enough jobs.
 
     Raises:
         NotFound: There is no such courier.
@@ -93,7 +93,7 @@ def advise(state: MarketState, request: commands.RequestAdvice, context: Context
 
 
 def _forecast_job_rates(state: MarketState, now_us: int) -> dict[int, float]:
-    """Return the expected jobs by cell, in the hour in which advice ends. Leave out cells with few jobs."""
+    """Return each cell's expected jobs for the hour in which the advice would expire, omitting cells with few jobs."""
     prediction = forecast(state.learned.demand, now_us, state.time_zone, hours=2)
     hour = 1 if now_us + DEFAULT_ADVICE_VALID_US >= prediction.start_us[1] else 0
     future = prediction.by_place[:, hour]
@@ -114,7 +114,7 @@ def _forecast_job_rates(state: MarketState, now_us: int) -> dict[int, float]:
 
 
 def _count_other_couriers(state: MarketState, number: int, latitude_e7: Ints, longitude_e7: Ints) -> Counter[int]:
-    """Count the other free couriers by cell. Those with advice count in its cell, so that couriers spread out."""
+    """Count other free couriers per cell. Advised couriers count towards their target cell, to spread couriers out."""
     advised_centres = {
         state.courier_index[courier_id]: nudge.centre for courier_id, nudge in state.nudges.advice.items()
     }
@@ -131,7 +131,7 @@ def _count_other_couriers(state: MarketState, number: int, latitude_e7: Ints, lo
 def close(state: MarketState, position_delta: PositionDelta, now_us: int, drafts: Drafts) -> None:
     """Close advice that has expired, or whose courier has taken a job or gone offline.
 
-    An arrival does not close it. Otherwise a courier could add advice to the log every few seconds.
+    Arriving does not close the advice, since a courier could then add new advice to the log every few seconds.
     """
     latitude, longitude = state.columns.positions_with(position_delta)
     for courier_id, nudge in state.nudges.advice.items():

@@ -21,30 +21,30 @@ from geo.units import Floats, Ints
 
 # --- Jobs
 
-# The weight of the prior: with this many jobs, a factor lies halfway between 1 and the observed ratio.
+# The weight of the prior. With this many expected jobs, a factor is halfway between 1 and the observed ratio.
 PRIOR_JOBS = 5.0
-# The same for the shares of the places.
+# The weight of the prior for each place's share of jobs.
 PRIOR_SHARE_JOBS = 20.0
-# The weight of the hours before and after an hour of the week, in its factor.
+# The weight of the two adjacent hours in an hour-of-week factor.
 NEIGHBOUR_WEIGHT = 0.5
-# Hours after which a job counts half for the level.
+# The half-life of a job's weight in the current demand level.
 LEVEL_HALF_LIFE_HOURS = 4 * 24
-# The same for the shares of the places.
+# The half-life of a job's weight in each place's share.
 SHARE_HALF_LIFE_HOURS = 14 * 24
-# The first jobs of a market are spread over at least this time, so that a few jobs do not predict thousands.
+# A new market's jobs are averaged over at least this period, so that the first few do not extrapolate to thousands.
 MIN_HISTORY_US = HOUR_US // 2
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Forecast:
-    """The expected jobs of some hours, from the present one on.
+    """The expected number of jobs per hour, starting with the current hour.
 
     Attributes:
         start_us: The market time at which each hour starts, shape (hours,).
-        total: The jobs of the whole market, shape (hours,).
-        places: The place of each row of ``by_place``.
-        by_place: The jobs of each place, shape (places, hours).
-        history_us: The length of the history on which the forecast rests.
+        total: The expected jobs in the whole market, shape (hours,).
+        places: The place for each row of ``by_place``.
+        by_place: The expected jobs at each place, shape (places, hours).
+        history_us: The length of the history that the forecast is based on.
         history_jobs: The number of jobs in that history.
     """
 
@@ -57,7 +57,7 @@ class Forecast:
 
 
 def forecast(history: DemandHistory, now_us: int, time_zone: tzinfo, hours: int = WEEK_HOURS) -> Forecast:
-    """Return the forecast for at most a week. Without a history, it expects no jobs."""
+    """Forecast demand for up to a week ahead. With no history, the forecast is zero."""
     hour = hour_number(now_us, time_zone)
     start_us, slots = _list_hours_around(hour, hour_shift_us(now_us, time_zone), time_zone)
     past = slice(HISTORY_HOURS)
@@ -87,39 +87,39 @@ def forecast(history: DemandHistory, now_us: int, time_zone: tzinfo, hours: int 
 
 @lru_cache(maxsize=16)
 def _list_hours_around(hour: int, shift_us: int, time_zone: tzinfo) -> tuple[Ints, Ints]:
-    """Return the start and the local hour of the week (0 to 167) of each hour of the history and of the next week."""
+    """Return the start time and local hour of week (0 to 167) for each hour in the history and the coming week."""
     start_us = np.arange(hour + 1 - HISTORY_HOURS, hour + WEEK_HOURS, dtype=np.int64) * HOUR_US - shift_us
     local_times = (datetime.fromtimestamp(max(start_s, 0), time_zone) for start_s in (start_us // SECOND).tolist())
     return start_us, np.array([24 * time.weekday() + time.hour for time in local_times], np.int64)
 
 
 def _compute_weights(half_life: float) -> Floats:
-    """Return the weight of each hour of the history, shape (HISTORY_HOURS,). The current hour has the weight 1."""
+    """Return the decay weight for each hour in the history, shape (HISTORY_HOURS,). The current hour has weight 1."""
     return np.exp2(np.arange(1 - HISTORY_HOURS, 1) / half_life)
 
 
 def _fit_week(jobs: Floats, coverage: Floats, slots: Ints) -> Floats:
-    """Return the expected jobs by local hour of the week, shape (168,).
+    """Return the expected jobs by local hour of week, shape (168,).
 
     Args:
         jobs: The number of jobs in each hour of the history.
-        coverage: The share of each of these hours that was observed.
-        slots: The hour of the week of each of these hours.
+        coverage: The fraction of each hour that was observed.
+        slots: Each hour's index within the week.
     """
     counts = np.bincount(slots, jobs, WEEK_HOURS).astype(np.float64).reshape(7, 24)
     hours = np.bincount(slots, coverage, WEEK_HOURS).astype(np.float64).reshape(7, 24)
 
-    # The mean of all hours stands in for the part of the day that the market has not seen yet.
+    # Use the overall mean for times of day that have not been observed yet.
     missing_hours = (1 - hours.sum(axis=0)).clip(0)
     mean = counts.sum() / hours.sum()
     day = (counts.sum(axis=0) + missing_hours * mean) / (hours.sum(axis=0) + missing_hours)
 
-    # Correct this typical day by the day of the week, and then by the hour of the week.
+    # Adjust this typical day by day of week, then by hour of week.
     weekday_factors = (counts.sum(axis=1) + PRIOR_JOBS) / (hours @ day + PRIOR_JOBS)
     week: Floats = np.outer(weekday_factors, day).ravel()
     week *= (_add_neighbours(counts.ravel()) + PRIOR_JOBS) / (_add_neighbours(hours.ravel() * week) + PRIOR_JOBS)
 
-    # Scale the week to the present level.
+    # Scale the week to the current demand level.
     weights = _compute_weights(LEVEL_HALF_LIFE_HOURS)
     return week * (weights @ jobs + PRIOR_JOBS) / (weights @ (coverage * week[slots]) + PRIOR_JOBS)
 
@@ -131,12 +131,12 @@ def _add_neighbours(week: Floats) -> Floats:
 def _compute_shares(counts: Ints, past: Ints, future: Ints) -> Floats:
     """Return each place's share of the jobs, shape (places, hours).
 
-    The share of all hours is corrected by the same hour of the day, and then by the same hour of the week.
+    The overall share is adjusted using jobs from the same hour of day, then from the same hour of week.
 
     Args:
-        counts: The past jobs, shape (places, HISTORY_HOURS).
-        past: The hour of the week of each hour of the history.
-        future: The hour of the week of each hour of the forecast.
+        counts: The past job counts, shape (places, HISTORY_HOURS).
+        past: The hour of week for each hour in the history.
+        future: The hour of week for each hour in the forecast.
     """
     jobs = counts * _compute_weights(SHARE_HALF_LIFE_HOURS)
     shares: Floats = jobs.sum(axis=1, keepdims=True) / jobs.sum()
@@ -148,20 +148,20 @@ def _compute_shares(counts: Ints, past: Ints, future: Ints) -> Floats:
 
 # --- Couriers
 
-# An hour with fewer expected jobs needs no courier.
+# No couriers are needed in an hour with fewer expected jobs than this.
 MIN_JOBS_PER_HOUR = 0.1
 
 
 def compute_share_in_time(couriers: Floats, load: Floats, wait: float) -> Floats:
-    """Return the share of jobs that get a courier within ``wait``, by the Erlang C formula for the queue M/M/n.
+    """Return the share of jobs that get a courier within ``wait``, using the Erlang C formula for an M/M/n queue.
 
     Source: Gans, Koole and Mandelbaum, "Telephone call centers: tutorial, review, and research prospects", M&SOM 5
     (2003).
 
     Args:
         couriers: The number of couriers.
-        load: The mean number of busy couriers, below ``couriers``.
-        wait: The longest wait, in multiples of a courier's time for a job.
+        load: The mean number of busy couriers, which must be less than ``couriers``.
+        wait: The maximum wait, as a multiple of the mean time per job.
     """
     log_poisson = scipy.special.xlogy(couriers, load) - load - scipy.special.gammaln(couriers + 1)
     erlang_b = np.exp(log_poisson) / scipy.special.gammaincc(couriers + 1, load)
@@ -171,11 +171,11 @@ def compute_share_in_time(couriers: Floats, load: Floats, wait: float) -> Floats
 
 
 def count_needed_couriers(jobs: Floats, job_us: int, share: float, wait_us: int) -> Ints:
-    """Return the fewest couriers with whom ``share`` of the jobs get one within ``wait_us``, in the shape of ``jobs``.
+    """Return the fewest couriers needed to assign ``share`` of the jobs within ``wait_us``, shaped like ``jobs``.
 
     Args:
-        jobs: The number of jobs in an hour.
-        job_us: A courier's time for a job, above 0.
+        jobs: The number of jobs per hour.
+        job_us: The mean time that a courier spends on a job, which must be positive.
         share: The service level, at most 0.9999.
         wait_us: The longest wait that meets the service level.
     """

@@ -14,10 +14,10 @@ from geo.positions.cells import cell_centre
 from geo.units import Floats
 from gig.v1 import oversight_service_pb2 as oversight_pb
 
-# The service level of a request that states none.
+# The service level to use if the request does not specify one.
 DEFAULT_LEVEL_PERCENT = 90
 DEFAULT_MAX_WAIT_US = 5 * 60 * SECOND
-# A courier's time for a job, before the market has timed one. It counts as one job in the mean.
+# The assumed time per job until the market has measured any. It counts as one observation in the mean.
 FIRST_JOB_US = 20 * 60 * SECOND
 MAX_AREAS = 50
 
@@ -25,10 +25,10 @@ MAX_AREAS = 50
 def forecast_week(
     state: MarketState, request: oversight_pb.GetForecastRequest, now_us: int
 ) -> oversight_pb.GetForecastResponse:
-    """Return the forecast, or only its ``ready_time`` while the history is shorter than a week.
+    """Return the forecast, or only its ``ready_time`` if there is less than a week of history.
 
     Raises:
-        NotFound: The area is no district and has had no job.
+        NotFound: The requested area is not a district and has had no jobs.
     """
     if state.learned.demand.first_us is None:
         return oversight_pb.GetForecastResponse()
@@ -46,7 +46,7 @@ def forecast_week(
         couriers = count_needed_couriers(jobs, job_us, percent / 100, wait_us)
         return oversight_pb.AreaForecast(area=name, jobs=jobs.round(3).tolist(), couriers=couriers.tolist())
 
-    # Group the row indexes of ``by_place`` by area, the busiest place first.
+    # Group the row indexes of ``by_place`` by area, busiest place first.
     rows: defaultdict[str, list[int]] = defaultdict(list)
     totals = prediction.by_place.sum(axis=1)
     for row in (-totals).argsort(kind="stable").tolist():
@@ -83,7 +83,6 @@ def forecast_week(
 
 
 def _get_area_name(place: Place) -> str:
-    """Return the name of the area to which a place belongs."""
     if place == ELSEWHERE:
         return "elsewhere"
 

@@ -21,12 +21,12 @@ from gig.v1 import types_pb2 as types_pb
 
 
 def takes_cash(job: job_pb.Job) -> bool:
-    """Return whether the courier takes cash at any stop of a job."""
+    """Return whether the courier collects cash at any of a job's stops."""
     return job.pays_cash or any(stop.collect_minor_units for stop in job.stops[:])
 
 
 def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
-    """Raise InvalidField if the policy allows no cash, or less than the courier would collect."""
+    """Raise InvalidField if the job involves cash that the policy does not allow, or exceeds the cash limit."""
     max_cash = max_cash_minor_units(policy)
     if job.pays_cash and not max_cash:
         raise InvalidField("spec.pays_cash", "is not possible: this market takes no cash", "NO_CASH")
@@ -44,32 +44,32 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
 def compute_fare_due(job: job_pb.Job) -> int:
     """Return the unpaid part of a cash fare and its expenses, which the courier collects at the last stop."""
     if not job.pays_cash or is_returning(job) or job.stops[LAST] != get_dropoff(job):
-        return 0  # only the person at the ordered drop-off owes a cash fare
+        return 0  # a cash fare can only be collected at the ordered drop-off
 
     return saturate(max(compute_unpaid(job, job.fare.total.minor_units), 0))
 
 
 def compute_unpaid(job: job_pb.Job, fare: int) -> int:
-    """Return how much of a ``fare`` and of the job's expenses its cash has not paid. Negative if overpaid."""
+    """Return ``fare`` plus the job's expenses, minus the cash paid towards them. Negative if overpaid."""
     expenses = sum(expense.minor_units for expense in job.expenses if not expense.after_end)
     paid = sum(stop.cash_taken.fare_minor_units - stop.cash_taken.tip_minor_units for stop in job.stops)
     return fare + expenses - paid
 
 
 def compute_fare_paid(job: job_pb.Job) -> int:
-    """Return how much of a job's fare its cash has paid, after the expenses."""
+    """Return how much of a job's fare has been paid in cash. Cash goes towards the expenses first."""
     return min(max(-compute_unpaid(job, 0), 0), job.fare.total.minor_units)
 
 
 def _compute_goods_due(job: job_pb.Job, stop: job_pb.JobStop) -> int:
-    """Return the cash on delivery of a stop, less what all attempts at it have taken. Negative if overpaid."""
+    """Return the cash on delivery still owed at a stop, across all attempts. Negative if overpaid."""
     first_id = stop.first_attempt_id or stop.stop_id
     payments = (attempt.cash_taken for attempt in job.stops if first_id in (attempt.stop_id, attempt.first_attempt_id))
     return stop.collect_minor_units - sum(cash.minor_units - cash.fare_minor_units for cash in payments)
 
 
 def compute_due_at(job: job_pb.Job, stop: job_pb.JobStop) -> int:
-    """Return the cash that is due at a stop, or that was due when it was served."""
+    """Return the cash due at a stop, or for a served stop, the amount that was due at the time."""
     if stop.state == job_pb.STOP_STATE_SERVED and stop.HasField("cash_taken"):
         return stop.cash_taken.due_minor_units
 
@@ -80,9 +80,9 @@ def compute_due_at(job: job_pb.Job, stop: job_pb.JobStop) -> int:
 
 
 def list_cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
-    """Return what the courier takes at each stop. A cash fare is due at the drop-off, with the expenses so far.
+    """Return the cash to collect at each stop. A cash fare and any expenses so far are due at the drop-off.
 
-    Nothing is due at a failed stop, or at the return of the goods.
+    Nothing is due at a failed stop or a return stop.
     """
     due: list[job_pb.CashDue] = []
     if not takes_cash(job):
@@ -99,20 +99,20 @@ def list_cash_due(job: job_pb.Job) -> list[job_pb.CashDue]:
 
 
 def differs_from_due(cash: job_pb.CashTaken) -> bool:
-    """Return whether a report's cash is another amount than was due, apart from a tip."""
+    """Return whether the cash collected, excluding any tip, differs from the amount due."""
     return cash.minor_units - cash.tip_minor_units != cash.due_minor_units
 
 
 def take_cash(job: job_pb.Job, report: events_pb.StopReport, booked: int = 0) -> types_pb.Postings:
-    """Add the cash of a report to its stop, in place. Cash covers the goods first, and then a cash fare.
+    """Record reported cash on the job's stop. Cash goes towards the goods first, then towards a cash fare.
 
     Args:
-        job: The job to change.
-        report: The courier's report, with the cash.
-        booked: The earlier amount that the report corrects.
+        job: The job, which is modified in place.
+        report: The courier's report of the cash collected.
+        booked: The previously posted amount, if the report is a correction.
 
     Returns:
-        The postings: the courier holds the cash for the client.
+        Postings that record the cash as collected by the courier on the client's behalf.
     """
     stop = get_stop(job, report.stop)
     amount = report.cash.minor_units - booked
@@ -127,7 +127,7 @@ def take_cash(job: job_pb.Job, report: events_pb.StopReport, booked: int = 0) ->
     taken.minor_units += amount
     taken.fare_minor_units += fare
     taken.due_minor_units = report.cash.due_minor_units
-    # Keep no free text of a former courier, because erasure finds a job only by its present courier.
+    # Don't store a previous courier's free text, because erasure only finds a job through its current courier.
     if report.courier_id == job.courier_id:
         taken.reason = report.cash.reason
 

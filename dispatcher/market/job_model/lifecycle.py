@@ -29,21 +29,21 @@ EXPIRED = job_pb.JOB_STATE_EXPIRED
 FAILED = job_pb.JOB_STATE_FAILED
 
 TERMINAL = frozenset({COMPLETED, CANCELLED, EXPIRED, FAILED})
-# States in which the job waits for a courier to accept it.
+# States in which the job is waiting for a courier to accept it.
 WAITING = frozenset({QUEUED, OFFERED})
-# States of a placed job that no courier has accepted.
+# States in which the job has been placed but not yet accepted.
 UNASSIGNED = frozenset({SCHEDULED, QUEUED, OFFERED})
 # States in which a courier has accepted the job.
 HELD = frozenset({ASSIGNED, AT_PICKUP, PICKED_UP})
 
-# The reason of a release after a failed stop or an early pickup.
+# The reason for releasing a job that no longer fits after a failed stop or an early pickup.
 NO_CAPACITY = Reason(code=types_pb.REASON_CODE_NO_ROOM)
-# The reason of a release or a failure after lost contact.
+# The reason for releasing or failing a job after losing contact with its courier.
 SILENT = Reason(code=types_pb.REASON_CODE_SILENT)
 
 
 class Step(Enum):
-    """A step that changes the state of a job. The value completes the sentence "you cannot … now"."""
+    """An action that triggers a job state transition. The value completes the sentence "you cannot … now"."""
 
     PLACE = "place it"
     QUEUE = "queue it"
@@ -60,13 +60,13 @@ class Step(Enum):
     FAIL = "report it as failed"
     CANCEL = "cancel it"
     EXPIRE = "let it expire"
-    # A courier agrees to do a scheduled job, confirms it when the pickup is near, or gives it back before it begins.
+    # A courier reserves a scheduled job, confirms it shortly before pickup, or gives it back before it starts.
     RESERVE = "reserve it"
     CONFIRM = "confirm it"
     GIVE_BACK = "give it back"
-    # The client did not come to the pickup.
+    # The client did not turn up at the pickup.
     NO_SHOW = "report a no-show"
-    # The courier's phone was silent for too long after the pickup.
+    # The courier's phone was unreachable for too long after pickup.
     LOSE = "end it for lost contact"
     # An operator ended the job after the pickup.
     STOP = "end it"
@@ -80,7 +80,7 @@ OPERATOR = job_pb.ACTOR_OPERATOR
 
 @dataclass(frozen=True, slots=True)
 class Transition:
-    """``actor`` may take ``step`` in ``state``, which leads to ``next``."""
+    """A row in the transition table: ``actor`` can take ``step`` to move a job from ``state`` to ``next``."""
 
     state: job_pb.JobState.ValueType
     step: Step
@@ -93,10 +93,10 @@ TRANSITIONS = (
     Transition(QUOTED, Step.CANCEL, CLIENT, CANCELLED),
     Transition(QUOTED, Step.EXPIRE, RULE, EXPIRED),
     Transition(SCHEDULED, Step.QUEUE, RULE, QUEUED),
-    # Its courier must leave before the job is due to join the queue. If they decline, it is scheduled again.
+    # The courier has to set off before the job is due to be queued. If they decline, it goes back to SCHEDULED.
     Transition(SCHEDULED, Step.OFFER, RULE, OFFERED),
     Transition(SCHEDULED, Step.CANCEL, CLIENT, CANCELLED),
-    # Job.reservation says who has reserved the job. It stays scheduled until it begins.
+    # A reserved job stays SCHEDULED until it starts. The courier is recorded in Job.reservation.
     Transition(SCHEDULED, Step.RESERVE, COURIER, SCHEDULED),
     Transition(SCHEDULED, Step.CONFIRM, COURIER, SCHEDULED),
     Transition(SCHEDULED, Step.GIVE_BACK, COURIER, SCHEDULED),
@@ -125,7 +125,7 @@ TRANSITIONS = (
 )
 
 _NEXT_STATES = {(row.state, row.step): row.next for row in TRANSITIONS}
-# Advice for the error about a step that is not possible.
+# Hints appended to the error message for an invalid transition.
 _ADVICE = {
     (PICKED_UP, Step.ARRIVE): ". Name a stop, or report ARRIVED_AT_DROPOFF",
     (PICKED_UP, Step.NO_SHOW): ". If nobody is at the door, report FAILED with nobody_there",
@@ -137,15 +137,15 @@ _ADVICE = {
     (CANCELLED, Step.PLACE): ". Request a new quote",
     (EXPIRED, Step.PLACE): ". Request a new quote",
 }
-# Messages for a step that was already taken.
+# Error messages for steps that have already been taken.
 _REPEATED = {(AT_PICKUP, Step.ARRIVE): "you have already reported the arrival. Report PICKED_UP next"} | {
     (state, Step.PLACE): "its quote was already used. Request a new quote to place another job"
     for state in (SCHEDULED, QUEUED, ASSIGNED, AT_PICKUP, PICKED_UP, COMPLETED, FAILED)
 }
 
-# Reports that choose how a job goes on after a failed stop. They change its stops, and not its state.
+# Reports that determine how a job continues after a failed stop. They change the job's stops but not its state.
 FOLLOW_UP_STEPS = (courier_pb.PROGRESS_STEP_TRY_AGAIN, courier_pb.PROGRESS_STEP_RETURN)
-# The step for each progress report. FAILED has none: it releases the job before the pickup, and fails it after.
+# Maps progress reports to steps. FAILED is omitted because it releases the job before pickup but fails it afterwards.
 PROGRESS_STEPS = require_exhaustive(
     {
         courier_pb.PROGRESS_STEP_ARRIVED: Step.ARRIVE,
@@ -161,12 +161,12 @@ PROGRESS_STEPS = require_exhaustive(
 
 
 def state_name(state: job_pb.JobState.ValueType) -> str:
-    """Return the name of a state in lower case, such as "picked_up"."""
+    """Return a state's lowercase name, such as "picked_up"."""
     return value_name(job_pb.JobState, state)
 
 
 def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState.ValueType:
-    """Return the state that ``step`` leads to. Raise WrongState if the job cannot take it."""
+    """Return the job's state after ``step``. Raise WrongState if the transition is not allowed."""
     state = _NEXT_STATES.get((job.state, step))
     if state is None:
         advice = _ADVICE.get((job.state, step), "")
@@ -183,14 +183,14 @@ def next_state(job: job_pb.Job, step: Step) -> job_pb.JobState.ValueType:
 
 
 def get_state_without_offer(job: job_pb.Job) -> job_pb.JobState.ValueType:
-    """Return the state of a job as if it had no open offer. It is scheduled if it has never been in the queue."""
+    """Return a job's state, ignoring any open offer. An offered job that was never queued counts as scheduled."""
     if job.state != OFFERED:
         return job.state
     return QUEUED if job.queue_time.seconds else SCHEDULED
 
 
 def without_offer(job: job_pb.Job) -> job_pb.Job:
-    """Return the job as if it had no open offer. Clients' calls use this view, so that they reveal no offers."""
+    """Return the job with any open offer hidden. Client RPCs use this view so that they never reveal offers."""
     if job.state != OFFERED:
         return job
 
@@ -202,7 +202,7 @@ def without_offer(job: job_pb.Job) -> job_pb.Job:
 
 
 def has_goods_aboard(job: job_pb.Job) -> bool:
-    """Return whether a job is a delivery under way. It ends only when a person records where its goods went."""
+    """Return whether a job is a picked-up delivery, which cannot end until someone accounts for the goods."""
     return job.state == PICKED_UP and job.kind == types_pb.JOB_KIND_DELIVERY
 
 
@@ -212,12 +212,12 @@ def is_completed_by_courier(job: job_pb.Job) -> bool:
 
 
 def is_lost(job: job_pb.Job) -> bool:
-    """Return whether the market has ended a job because its courier's phone was silent."""
+    """Return whether a job was failed automatically because contact with its courier was lost."""
     return job.state == FAILED and job.ended_by == RULE
 
 
 def build_requeue_event(job: job_pb.Job) -> events_pb.JobQueued:
-    """Return the event that brings an expired job back to the queue."""
+    """Build the event that requeues an expired job."""
     event = events_pb.JobQueued(job_id=job.job_id, job=job)
     event.job.state = next_state(job, Step.QUEUE)
 
@@ -232,10 +232,10 @@ def build_requeue_event(job: job_pb.Job) -> events_pb.JobQueued:
 def build_release_event(
     job: job_pb.Job, reason: str, fault: job_pb.Fault.ValueType, why: Reason
 ) -> events_pb.JobReleased:
-    """Return the event that takes a job from its courier and returns it to the queue.
+    """Build the event that unassigns a job from its courier and requeues it.
 
-    The amounts for this courier's detour to a moved pickup are removed from fare and pay. A courier who is paid by
-    the hour may hand a job back, so that event names no fault.
+    If the courier made a detour because the pickup moved, the amounts for it are removed from the fare and pay.
+    Hourly couriers are allowed to hand jobs back, so they are never recorded as at fault.
     """
     return events_pb.JobReleased(
         job_id=job.job_id,

@@ -19,7 +19,7 @@ from matching.loads import LOAD_FIELDS, NO_LOAD, Amounts
 
 # --- Loads
 
-# The keys include the position, because the order must match too.
+# Include each field's index, because the order must match too.
 require_exhaustive(
     set(enumerate(LOAD_FIELDS)), enumerate(field.name for field in types_pb.Load.DESCRIPTOR.fields), "load dimensions"
 )
@@ -28,10 +28,10 @@ to_amounts: Callable[[types_pb.Load], Amounts] = attrgetter(*LOAD_FIELDS)
 
 
 def compute_load_changes(job: job_pb.Job) -> list[Amounts]:
-    """Return what each stop of the route adds to the load of the vehicle.
+    """Return the net change in vehicle load at each stop on the route.
 
-    A stop that the courier could not serve adds nothing. The last stop unloads what remains. A handover loads all that
-    the earlier courier had, whose stops then add nothing.
+    Failed stops leave the load unchanged, and the last stop unloads whatever remains. A handover loads everything the
+    previous courier was carrying, so the stops before it count as zero.
     """
     first, *between, _ = get_route(job)
     aboard = to_amounts(first.loaded)
@@ -55,7 +55,7 @@ def compute_load_changes(job: job_pb.Job) -> list[Amounts]:
 
 
 def compute_max_load(job: job_pb.Job) -> types_pb.Load:
-    """Return the capacity that a vehicle needs for a job: the most of each amount during the trip."""
+    """Return the vehicle capacity that a job requires, which is the peak load in each dimension."""
     if len(job.stops) == 2:  # only a pickup and a drop-off
         return job.stops[FIRST].loaded
 
@@ -64,7 +64,7 @@ def compute_max_load(job: job_pb.Job) -> types_pb.Load:
 
 
 def check_loads(job: job_pb.Job) -> None:
-    """Raise InvalidField if a stop unloads more than the vehicle holds. The load of a failed stop is still aboard."""
+    """Raise InvalidField if a stop unloads more than is on board. Failed stops do not unload anything."""
     aboard = to_amounts(job.stops[FIRST].loaded)
     for rank, stop in enumerate(get_route(job)[1:LAST], 1):
         unloaded = NO_LOAD if stop.state == job_pb.STOP_STATE_FAILED else to_amounts(stop.unloaded)
@@ -82,14 +82,14 @@ def check_loads(job: job_pb.Job) -> None:
 
 
 def find_last_handover(job: job_pb.Job) -> int:
-    """Return the index in the route at which the job's present courier takes over its load; FIRST for the pickup."""
+    """Return the route index of the last handover, or FIRST if the job has never been handed over."""
     return max((index for index, stop in enumerate(get_route(job)) if stop.purpose == HANDOVER), default=FIRST)
 
 
 def extract_courier_part(job: job_pb.Job) -> job_pb.Job:
-    """Return the present courier's part of a job, as a job of its own that was accepted and picked up at the handover.
+    """Return the current courier's part of a job as a standalone job, accepted and picked up at the handover.
 
-    Without a handover, this is the job itself, not a copy.
+    If there was no handover, return the job itself rather than a copy.
     """
     index = find_last_handover(job)
     if index == FIRST:
@@ -129,6 +129,6 @@ def _subtract(first: Amounts, second: Amounts) -> Amounts:
 
 
 def compute_kept_us(job: job_pb.Job, at_us: int) -> int:
-    """Return for how long the goods of a job have been kept between its courier's shifts, up to a market time."""
+    """Return the total time that the courier has kept a job's goods between shifts, up to market time ``at_us``."""
     since_us = timestamp_us(job.kept.since) or at_us
     return duration_us(job.kept.earlier) + max(at_us - since_us, 0)

@@ -27,7 +27,7 @@ from gig.v1 import types_pb2 as types_pb
 
 ONE_PERSON = types_pb.Load(persons=1)
 ONE_PARCEL = types_pb.Load(parcels=1)
-# The messages of a JobSpec that belong to a stop, with the index of that stop and its field.
+# Maps each stop-specific message field in JobSpec to a stop index and the corresponding JobStop field.
 _STOP_FIELDS = {
     "pickup": (FIRST, "place"),
     "pickup_after": (FIRST, "after"),
@@ -42,7 +42,7 @@ _STOP_FIELDS = {
 
 
 def fill_order(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
-    """Fill in a job that has no stops yet from a JobSpec, in place, and return it."""
+    """Populate a job from a JobSpec and return it. The job must not have any stops yet."""
     job.kind = spec.kind
     job.vendor_id = spec.vendor_id
     job.pays_cash = spec.pays_cash
@@ -79,13 +79,13 @@ def fill_order(job: job_pb.Job, spec: job_pb.JobSpec) -> job_pb.Job:
 
 
 def get_ordered_stops(job: job_pb.Job) -> list[job_pb.JobStop]:
-    """Return the latest attempt at each stop that the client has ordered. A return or a handover is not among them."""
+    """Return the latest attempt at each stop that the client ordered, excluding returns and handovers."""
     stops = [find_latest_attempt(job, stop) for stop in get_route(job) if stop.purpose in (PICKUP, BETWEEN)]
     return [*stops, get_dropoff(job)]
 
 
 def to_job_spec(job: job_pb.Job) -> job_pb.JobSpec:
-    """Return the JobSpec that describes a job as it is now. This is the inverse of ``fill_order``."""
+    """Convert a job in its current form to a JobSpec. This is the inverse of ``fill_order``."""
     stops = get_ordered_stops(job)
     first, *between, last = stops
     content = job_pb.JobContent(
@@ -108,12 +108,12 @@ def to_job_spec(job: job_pb.Job) -> job_pb.JobSpec:
 
 
 def get_attributes(job: job_pb.Job | job_pb.JobAttributes, *without: str) -> dict[str, Any]:
-    """Return the fields of JobAttributes, by name."""
+    """Return the JobAttributes fields as a dictionary, excluding those listed in ``without``."""
     return {name: getattr(job, name) for name in job_pb.JobAttributes.DESCRIPTOR.fields_by_name if name not in without}
 
 
 def with_attributes(job: job_pb.Job, attributes: job_pb.JobAttributes) -> job_pb.Job:
-    """Return a copy of a job with other attributes."""
+    """Return a copy of a job with its attributes replaced."""
     changed = copy_message(job)
     clear_fields(changed, get_attributes(job))
     changed.MergeFrom(job_pb.Job(**get_attributes(attributes)))
@@ -121,11 +121,11 @@ def with_attributes(job: job_pb.Job, attributes: job_pb.JobAttributes) -> job_pb
 
 
 def get_spec_path(index: int, name: str) -> str:
-    """Return the path of a stop's field in a JobSpec, for error messages.
+    """Return the JobSpec path of a stop's field, for use in error messages.
 
     Args:
-        index: The stop: FIRST, 1, 2, … or LAST.
-        name: A path in JobStop, like "place.position".
+        index: The stop's index: FIRST, 1, 2, … or LAST.
+        name: A field path within JobStop, such as "place.position".
     """
     if index not in (FIRST, LAST):
         return f"spec.stops[{index - 1}].{name}"
@@ -136,7 +136,7 @@ def get_spec_path(index: int, name: str) -> str:
 
 
 def _clear_zeros(load: types_pb.Load) -> None:
-    """Unset the optional amounts that are 0, so that equal loads are equal messages."""
+    """Clear optional fields that are set to 0, so that equivalent loads compare equal."""
     for field, amount in load.ListFields():
         if not amount:
             load.ClearField(field.name)

@@ -19,22 +19,22 @@ from gig.v1 import policy_pb2 as policy_pb
 
 # --- Limits
 
-# How long after the pickup time the latest arrival of a job can be.
+# The maximum time between a job's pickup and its drop-off deadline.
 DROPOFF_HORIZON_US = 7 * DAY_US
 # How far ahead a courier can set the end of a shift.
 MAX_SHIFT_US = 7 * DAY_US
-# The default of CourierPolicy.position_limit in a policy without a silence limit.
+# The default for CourierPolicy.position_limit if the policy has no silence limit.
 DEFAULT_POSITION_LIMIT_US = 300 * SECOND
-# With a silence limit, the default is that limit, but at least this.
+# Otherwise, position_limit defaults to the silence limit, subject to this minimum.
 MIN_POSITION_LIMIT_US = 60 * SECOND
-# The latest start of an emergency cap after its publication.
+# An emergency cap must start within this time of being published.
 CAP_STARTS_WITHIN_US = 366 * DAY_US
-# The latest end of an emergency cap after its publication.
+# An emergency cap must end within this time of being published.
 CAP_ENDS_WITHIN_US = 10 * 366 * DAY_US
 
 
 def position_limit_us(policy: policy_pb.Policy) -> int:
-    """Return the age up to which a courier's position counts for matching, in microseconds."""
+    """Return the maximum age of a GPS fix that can be used for matching, in microseconds."""
     couriers = policy.couriers
     if couriers.HasField("position_limit"):
         return duration_us(couriers.position_limit)
@@ -43,12 +43,12 @@ def position_limit_us(policy: policy_pb.Policy) -> int:
     return DEFAULT_POSITION_LIMIT_US
 
 
-# --- The parameters that every job needs
+# --- Job parameters
 
 
 @dataclass(frozen=True, slots=True)
 class Promise:
-    """What the market promises to clients. None: the policy sets no such limit."""
+    """The limits that the market promises to clients. A field is None if the policy does not set that limit."""
 
     detour_share: float
     allowance_us: int
@@ -58,7 +58,7 @@ class Promise:
 
 @dataclass(frozen=True, slots=True)
 class Plausibility:
-    """How far from a stop a courier may report it, and how fast a courier can be."""
+    """Plausibility limits for progress reports: the courier's maximum distance from the stop and maximum speed."""
 
     stop_distance_metres: float
     max_speed_mps: float
@@ -66,18 +66,18 @@ class Plausibility:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class JobRules:
-    """How a policy checks, prices and queues jobs.
+    """The policy parameters used to validate, price and queue jobs.
 
     Attributes:
-        rates: The fare rates and pay rates for each kind of job that has both, by its tariffs without hours and days.
-        has_timed_tariffs: Whether some fares or pay apply only at some hours or on some days.
-        default_service_us: The planar travel model's time at a pickup and at a later stop.
-        one_pickup: Whether a courier collects the jobs of one place in one visit.
-        shares_en_route: Whether a courier with jobs can get more.
-        paid_waiting: The terms for couriers who wait at a stop, by kind of job.
-        plausibility: None if reports are not checked.
-        has_job_floor: Whether single jobs have a pay guarantee.
-        period_counts: The kinds of work that the floors of pay periods count.
+        rates: The fare and pay rates for each job kind that has both, taken from the tariffs that apply at all times.
+        has_timed_tariffs: Whether any fare or pay tariff is restricted to certain hours or days.
+        default_service_us: The planar travel model's service times at a pickup and at each later stop.
+        one_pickup: Whether jobs with the same pickup are collected in a single visit.
+        shares_en_route: Whether couriers with jobs in progress can be offered more.
+        paid_waiting: The terms on which couriers are paid for waiting at a stop, by job kind.
+        plausibility: The limits for progress reports, or None if reports are not checked.
+        has_job_floor: Whether the policy has a per-job pay floor.
+        period_counts: The kinds of work that count towards pay-period floors.
     """
 
     rates: Mapping[int, tuple[Rates, Rates]]
@@ -96,7 +96,7 @@ class JobRules:
 
 
 def build_job_rules(policy: policy_pb.Policy) -> JobRules:
-    """Return the rules of a policy."""
+    """Extract the job rules from a policy."""
     matching = policy.matching
     planar = policy.travel.planar
     currency = policy.currency_code

@@ -11,16 +11,16 @@ from dispatcher.market.job_model.stops import FIRST, LAST, NEVER, PARCEL, deadli
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# A parcel without a deadline may arrive this much later than after a direct trip.
+# The slack that a parcel without a deadline is allowed on top of the direct trip time.
 PARCEL_SPARE_US = 4 * HOUR_US
-# A pickup that follows from the arrival leaves this much time before the end of each window.
+# The margin left before each window closes when the pickup time is calculated backwards from the arrival time.
 ARRIVAL_MARGIN_US = 600 * SECOND
 
 
 def build_trip(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> Trip:
-    """Return the trip of a job over its priced legs. Without ``begins_us``, it begins when the job is ready.
+    """Build a job's trip from its priced legs, starting at ``begins_us`` or, by default, when the job is ready.
 
-    It never begins before the pickup that the market has derived from the arrival.
+    If the pickup time was derived from the requested arrival, the trip never starts before that time.
     """
     begins_us = ready_us(job) if begins_us is None else begins_us
     if job.due_pickup_time.seconds:
@@ -29,9 +29,9 @@ def build_trip(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -
 
 
 def derive_pickup_us(job: job_pb.Job, rules: JobRules, now_us: int) -> int:
-    """Return the pickup that follows from the windows of a job's later stops, in market time. It can be in the past.
+    """Calculate a job's pickup time backwards from its later windows, in market time. The result may be in the past.
 
-    The courier then waits for no window, as far as the ends of the other windows allow it with a margin.
+    The pickup is timed so that the courier waits as little as possible while still meeting every window with a margin.
     """
     visits = build_visits(job, rules.default_service_us)
     visits[FIRST] = visits[FIRST]._replace(after_us=0)
@@ -46,9 +46,9 @@ def derive_pickup_us(job: job_pb.Job, rules: JobRules, now_us: int) -> int:
 
 
 def compute_promise_us(job: job_pb.Job, rules: JobRules, begins_us: int | None = None) -> int | None:
-    """Return the latest arrival that the market promises for a job, or None.
+    """Return the latest arrival time to promise for a job, or None if no promise applies.
 
-    The promise leaves time for every window that the client has set. Without ``begins_us``, the trip begins when the
+    The promise allows for all of the client's time windows. The trip starts at ``begins_us`` or, by default, when the
     job is ready.
     """
     if deadline_us(job) != NEVER:
@@ -71,22 +71,22 @@ def compute_promise_us(job: job_pb.Job, rules: JobRules, begins_us: int | None =
 
 
 def latest_direct_arrival_us(job: job_pb.Job, rules: JobRules, trip: Trip) -> int:
-    """Return the direct arrival after the latest pickup that the client's windows allow, or 0 without such windows."""
+    """Return the arrival time of a direct trip from the latest pickup the windows allow, or 0 if there is no slack."""
     latest_pickup_us = can_wait_until_us(job, rules, trip.visits)
     return latest_pickup_us + trip.ride_us if latest_pickup_us > trip.visits[FIRST].after_us else 0
 
 
 def promise_us(job: job_pb.Job) -> int:
-    """Return the promised arrival, or NEVER without a promise or for one beyond the latest time."""
+    """Return the promised arrival time, or NEVER if there is no promise or it is out of range."""
     promise_time_us = timestamp_us(job.promise_time) if job.HasField("promise_time") else LATEST_US
     return promise_time_us if promise_time_us < LATEST_US else NEVER
 
 
 def can_wait_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit] = ()) -> int:
-    """Return until when the client's own times let a job wait for its pickup, in market time.
+    """Return the latest pickup time that the client's time windows allow, in market time.
 
-    Goods wait for as long as all windows can still be met. People wait only within the window of their pickup.
-    Pass the job's ``visits`` if you have them already.
+    Goods can wait as long as every window can still be met, whereas passengers only wait within their pickup window.
+    Pass the job's ``visits`` to avoid rebuilding them.
     """
     visits = visits or build_visits(job, rules.default_service_us)
     latest_us = visits[FIRST].before_us
@@ -94,7 +94,7 @@ def can_wait_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit] 
         latest_us = build_trip(job, rules).latest_start_us
 
     start_us = visits[FIRST].after_us
-    if job.due_pickup_time.seconds:  # a parcel is ready before it is due
+    if job.due_pickup_time.seconds:  # a parcel can be ready before it is due
         start_us = max(start_us, due_pickup_us(job))
 
     if latest_us == NEVER:
@@ -103,7 +103,7 @@ def can_wait_until_us(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit] 
 
 
 def last_chance_us(job: job_pb.Job, visits: Sequence[Visit]) -> int:
-    """Return the latest pickup with which a job meets its hard windows, in market time, or NEVER without any."""
+    """Return the latest pickup that still meets the job's hard windows, in market time, or NEVER if it has none."""
     if not any(visit.is_hard for visit in visits):
         return NEVER
 
@@ -112,10 +112,10 @@ def last_chance_us(job: job_pb.Job, visits: Sequence[Visit]) -> int:
 
 
 def stop_limits_us(job: job_pb.Job, rules: JobRules, visit: Visit) -> tuple[int, int]:
-    """Return the time after which a stop cannot be served, and the time after which it is late. Each may be NEVER.
+    """Return a stop's hard deadline and the time after which it counts as late. Either may be NEVER.
 
-    Only a hard window makes a stop impossible. A pickup without a window is late after the time that the policy
-    promises, which leaves time for the windows of later stops.
+    Only a hard window sets a hard deadline. A pickup without a window is late after the policy's promised pickup time,
+    which is extended if the windows of later stops allow.
     """
     due_us = promise_us(job) if visit.rank == LAST else visit.before_us
     within_us = None if rules.promise is None else rules.promise.pickup_within_us
@@ -125,7 +125,7 @@ def stop_limits_us(job: job_pb.Job, rules: JobRules, visit: Visit) -> tuple[int,
 
 
 def ride_limit_us(job: job_pb.Job, rules: JobRules) -> int:
-    """Return the longest allowed time between pickup and drop-off, or NEVER. A parcel has none."""
+    """Return the maximum time allowed between pickup and drop-off, or NEVER if unlimited, as it is for parcels."""
     promise = rules.promise
     if promise is None or promise.ride_detour_share is None or job.goods == PARCEL:
         return NEVER

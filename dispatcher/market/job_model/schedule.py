@@ -29,19 +29,19 @@ from gig.v1 import job_pb2 as job_pb
 
 
 class Visit(NamedTuple):
-    """Where and when a stop is served. Times are market time, and all values are in microseconds.
+    """A stop's location and timing. Timestamps are in market time, and all times are in microseconds.
 
     Attributes:
         point: The latitude and longitude.
-        after_us: The start of the window, or 0.
-        before_us: The end of the window, or NEVER.
-        service_us: How long the stop takes by the client's order, or None.
-        setup_us: The time from the arrival until the stop can begin.
-        stay_us: The time from then until the courier leaves.
-        is_hard: Whether the client has marked the end of the window as a hard limit.
-        learned_us: The part of the stay that the market has learned (see ``build_visits``).
-        key: Identifies the stop in a plan.
-        rank: The index of the stop in the route of its job: FIRST, 1, 2, … or LAST.
+        after_us: The start of the time window, or 0.
+        before_us: The end of the time window, or NEVER.
+        service_us: The service time that the client ordered, or None.
+        setup_us: The time between arrival and the earliest start of service.
+        stay_us: The time between the start of service and departure.
+        is_hard: Whether the client marked the end of the window as a hard deadline.
+        learned_us: The portion of ``stay_us`` that is estimated from history (see ``build_visits``).
+        key: The key that identifies the stop in a plan.
+        rank: The stop's index in its job's route: FIRST, 1, 2, … or LAST.
     """
 
     point: Point
@@ -62,27 +62,27 @@ class Visit(NamedTuple):
 
     @property
     def service_s(self) -> float:
-        """The ordered or learned service time as rounds take it: in seconds, or NaN."""
+        """The ordered or learned service time in seconds, for use in matching, or NaN if there is neither."""
         if self.learned_us:
             return (self.setup_us + self.stay_us) / SECOND
         return nan if self.service_us is None else self.service_us / SECOND
 
 
 def enumerate_route(job: job_pb.Job) -> Iterator[tuple[int, job_pb.JobStop]]:
-    """Yield the stops of a job's route, each after its index: FIRST, 1, 2, … and LAST."""
+    """Yield ``(index, stop)`` for each stop on a job's route. The indexes are FIRST, 1, 2, … and LAST."""
     route = get_route(job)
     return zip((*range(len(route) - 1), LAST), route, strict=True)
 
 
 def build_visits(job: job_pb.Job, default_service_us: tuple[int, int], *, expected: bool = False) -> list[Visit]:
-    """Return the visits of a job's route. The first one opens when the pickup is due.
+    """Build a visit for each stop on a job's route. The first visit's window opens when the pickup is due.
 
     Args:
         job: The job.
-        default_service_us: How long the first stop and each later one take by the travel model. A stop begins halfway
-            through that time.
-        expected: Return the visits as rounds, plans and ETAs expect them, and not as they are ordered and priced. The
-            first one then opens when the goods are ready, and stops take as long as the market has learned.
+        default_service_us: The travel model's service times for the first stop and for each later one. The first half
+            of this time counts as setup.
+        expected: Use the estimates that matching, plans and ETAs rely on instead of the ordered and priced times. The
+            first window then opens when the goods are ready, and stops include their learned service times.
     """
     first_default_us, later_default_us = default_service_us
     opens_us = ready_us(job) if expected else due_pickup_us(job)
@@ -120,24 +120,24 @@ def build_visits(job: job_pb.Job, default_service_us: tuple[int, int], *, expect
 
 
 def ordered_until_us(visits: Iterable[Visit]) -> int:
-    """Return until when these stops may hold a courier up: the last window's start, or NEVER with a service time."""
+    """Return when the last of these visits' windows opens, or NEVER if any of them has an ordered service time."""
     return max([visit.after_us if visit.service_us is None else NEVER for visit in visits])
 
 
 class Leg(NamedTuple):
-    """The route from the stop before: whole metres and whole seconds."""
+    """The distance and travel time from the previous stop, in whole metres and seconds."""
 
     metres: int
     seconds: int
 
 
 def get_priced_legs(job: job_pb.Job) -> list[Leg]:
-    """Return the leg to each stop of the route, as priced. The first stop has a leg of length 0."""
+    """Return the leg to each stop on the route, as used for pricing. The first leg has zero length."""
     return [Leg(stop.distance_metres, stop.duration.seconds) for stop in get_route(job)]
 
 
 def set_legs(job: job_pb.Job, legs: Sequence[Leg], trip_s: int) -> None:
-    """Record the leg to each stop of the route, and the seconds of the whole trip with its stops."""
+    """Store each stop's leg on the job. ``trip_s`` is the total trip duration in seconds, including time at stops."""
     for stop, leg in zip(get_route(job), legs, strict=True):
         stop.distance_metres, stop.duration.seconds = leg
 
@@ -152,7 +152,7 @@ def set_legs(job: job_pb.Job, legs: Sequence[Leg], trip_s: int) -> None:
 
 
 class Times(NamedTuple):
-    """When a stop is reached, begun and left, in market time, and how long the courier waits for its window."""
+    """A stop's arrival, service start and departure in market time, and the time spent waiting for its window."""
 
     reached_us: int
     begun_us: int
@@ -161,12 +161,12 @@ class Times(NamedTuple):
 
 
 def schedule(visits: Iterable[Visit], legs_us: Iterable[int], leaves_us: int) -> list[Times]:
-    """Return the times of each stop. The courier drives there, waits for its window, serves it, and drives on.
+    """Calculate the times at each stop, allowing for driving, waiting for the window to open, and service.
 
     Args:
         visits: The stops, in order.
-        legs_us: The driving time to each stop from the place before it.
-        leaves_us: The market time at which the first leg begins.
+        legs_us: The driving time to each stop from the previous location.
+        leaves_us: The market time at which the first leg starts.
     """
     times = []
     for visit, leg_us in zip(visits, legs_us, strict=True):
@@ -182,7 +182,7 @@ def schedule(visits: Iterable[Visit], legs_us: Iterable[int], leaves_us: int) ->
 def compute_legs_us(
     travel: TravelTime, start: Point, visits: Iterable[Visit], at_us: int, pace: float = 1.0
 ) -> list[int]:
-    """Return the driving time to each stop from the place before it, at the speeds of the hour of ``at_us``.
+    """Return the driving time to each stop from the previous location, using the speeds for the hour of ``at_us``.
 
     Pass the courier's ``pace`` if one is known; see ``dispatcher.market.travel.speeds``.
     """
@@ -201,14 +201,14 @@ def compute_legs_us(
 
 
 def paced_legs_us(legs: Iterable[Leg], pace: float = 1.0) -> list[int]:
-    """Return the driving time of priced legs for a courier with this pace."""
+    """Return the driving time for each leg, scaled by the courier's pace."""
     return [round(leg.seconds * SECOND * pace) for leg in legs]
 
 
 def merge_pickups(visits: Sequence[Visit]) -> list[Visit]:
-    """Return the visits for a courier who collects the jobs of one place together.
+    """Merge consecutive pickups at the same location, so that the courier collects them together.
 
-    Pickups that follow each other there begin when all are ready, and last as long as the longest one.
+    A merged pickup starts once all of its jobs are ready and takes as long as the longest individual pickup.
     """
     merged_visits = list(visits)
     first_index = 0
@@ -227,18 +227,18 @@ def merge_pickups(visits: Sequence[Visit]) -> list[Visit]:
     return merged_visits
 
 
-# --- The trip of one job
+# --- Single-job trips
 
 
 class Trip(NamedTuple):
-    """The visits of one job and their times, for a courier who serves no other job in between."""
+    """A single job's visits and their times, assuming that the courier serves no other job in between."""
 
     visits: Sequence[Visit]
     times: Sequence[Times]
 
     @classmethod
     def from_visits(cls, visits: Sequence[Visit], legs_us: Iterable[int], begins_us: int) -> Trip:
-        """Return the trip whose first stop begins at ``begins_us`` (market time), whatever its window says."""
+        """Build a trip in which service at the first stop starts at ``begins_us``, regardless of its window."""
         first = visits[FIRST]
         if first.after_us > begins_us:
             first = first._replace(after_us=0)
@@ -246,22 +246,22 @@ class Trip(NamedTuple):
 
     @property
     def duration_us(self) -> int:
-        """The time from reaching the first stop until leaving the last one."""
+        """The time from arrival at the first stop to departure from the last."""
         return self.times[LAST].left_us - self.times[FIRST].reached_us
 
     @property
     def waits_us(self) -> int:
-        """The time that the courier waits for windows."""
+        """The total time spent waiting for windows to open."""
         return sum(times.waited_us for times in self.times)
 
     @property
     def ride_us(self) -> int:
-        """The time from beginning the first stop until beginning the last one, without waiting for windows."""
+        """The time between the start of service at the first and last stops, excluding waits for windows."""
         return self.times[LAST].begun_us - self.times[FIRST].begun_us - self.waits_us
 
     @property
     def latest_start_us(self) -> int:
-        """The latest start of the first stop with which no stop misses its window, or NEVER without such windows."""
+        """The latest time the first stop can start without any window being missed, or NEVER if unconstrained."""
         latest_us = NEVER
         waited_us = 0
         for visit, times in zip(self.visits, self.times, strict=True):

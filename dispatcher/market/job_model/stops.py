@@ -18,17 +18,17 @@ from dispatcher.core.times import duration_us, set_time, timestamp_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# Indexes of a list of stops.
+# Indexes into a list of stops.
 FIRST = 0
 LAST = -1
-# The ids of the ordered pickup and drop-off. Other stops count from 1.
+# The IDs of the ordered pickup and drop-off. Other stops are numbered from 1.
 PICKUP_ID = 100
 DROPOFF_ID = 200
-# How many stops a client can order between the pickup and the drop-off.
+# The maximum number of intermediate stops that a client can order.
 MAX_STOPS = 8
-# Later than all times of a market. It means that there is no limit.
+# A sentinel for "no limit", later than any market time.
 NEVER = 2**62
-# A corrected pin stays within this many metres of its place.
+# Positions within this many metres of each other count as the same place.
 SAME_PLACE_M = 100
 
 PICKUP = job_pb.STOP_PURPOSE_PICKUP
@@ -50,17 +50,17 @@ _PURPOSE_NAMES = {
 
 
 def get_route(job: job_pb.Job) -> list[job_pb.JobStop]:
-    """Return the stops that are not removed, in order. They are parts of ``job``, not copies."""
+    """Return the stops that have not been removed, in order. They are references into ``job``, not copies."""
     return [stop for stop in job.stops[:] if stop.state != job_pb.STOP_STATE_REMOVED]
 
 
 def open_stops(job: job_pb.Job) -> list[job_pb.JobStop]:
-    """Return the stops that are still to make, in order."""
+    """Return the stops that are still open, in order."""
     return [stop for stop in job.stops[:] if stop.state == job_pb.STOP_STATE_OPEN]
 
 
 def get_stop(job: job_pb.Job, stop_id: int, field: str = "stop") -> job_pb.JobStop:
-    """Return the stop with an id. Raise InvalidField for ``field`` if the job has none."""
+    """Return the stop with the given ID. Raise InvalidField for ``field`` if there is no such stop."""
     for stop in job.stops:
         if stop.stop_id == stop_id:
             return stop
@@ -70,7 +70,7 @@ def get_stop(job: job_pb.Job, stop_id: int, field: str = "stop") -> job_pb.JobSt
 
 
 def find_latest_attempt(job: job_pb.Job, stop: job_pb.JobStop) -> job_pb.JobStop:
-    """Return the last attempt at a stop on the job's route, or the stop itself if it has no other."""
+    """Return the latest attempt at a stop, or the stop itself if it has not been retried."""
     if stop.state == job_pb.STOP_STATE_OPEN:
         return stop
 
@@ -82,7 +82,7 @@ def find_latest_attempt(job: job_pb.Job, stop: job_pb.JobStop) -> job_pb.JobStop
 
 
 def find_unretried_stops(route: Sequence[job_pb.JobStop]) -> list[job_pb.JobStop]:
-    """Return the failed stops of a route that have no later attempt."""
+    """Return the failed stops on a route that have not been retried."""
     latest = {stop.first_attempt_id or stop.stop_id: stop for stop in route}
     return [stop for stop in latest.values() if stop.state == job_pb.STOP_STATE_FAILED]
 
@@ -94,7 +94,7 @@ def get_dropoff(job: job_pb.Job) -> job_pb.JobStop:
 
 
 def format_stop_name(stop: job_pb.JobStop | job_pb.PlanStop) -> str:
-    """Return the name of a stop, for people."""
+    """Return a human-readable name for a stop."""
     return _PURPOSE_NAMES.get(stop.purpose, f"stop {stop.stop_id}")
 
 
@@ -104,7 +104,7 @@ def to_point(position: types_pb.Position) -> tuple[float, float]:
 
 
 def get_route_points(job: job_pb.Job) -> list[tuple[float, float]]:
-    """Return the latitude and longitude of each stop of the route."""
+    """Return the latitude and longitude of each stop on the route."""
     return [to_point(stop.place.position) for stop in get_route(job)]
 
 
@@ -112,7 +112,7 @@ def get_route_points(job: job_pb.Job) -> list[tuple[float, float]]:
 
 
 class StopKey(NamedTuple):
-    """A stop of a plan, without its time."""
+    """The identity of a stop in a plan, independent of its timing."""
 
     job_id: str
     stop_id: int
@@ -130,7 +130,7 @@ def get_open_stop_keys(job: job_pb.Job) -> list[StopKey]:
 
 
 def to_plan_stop(key: StopKey, expected_us: int | None = None) -> job_pb.PlanStop:
-    """Return a stop of a plan, which begins at the market time ``expected_us``."""
+    """Build a plan stop from a key. If given, ``expected_us`` is its expected service start in market time."""
     stop = job_pb.PlanStop()
     stop.job_id, stop.stop_id, stop.purpose = key
     if expected_us is not None:
@@ -139,7 +139,7 @@ def to_plan_stop(key: StopKey, expected_us: int | None = None) -> job_pb.PlanSto
 
 
 def expected_us(job: job_pb.Job, end: int, plan: Iterable[job_pb.PlanStop]) -> int:
-    """Return when a plan expects the FIRST or the LAST stop of a job, in market time, or 0."""
+    """Return a plan's expected market time for a job's FIRST or LAST stop, or 0 if the stop is not in the plan."""
     key = job.job_id, job.stops[end].stop_id
     for stop in plan:
         if (stop.job_id, stop.stop_id) == key:
@@ -151,7 +151,7 @@ def expected_us(job: job_pb.Job, end: int, plan: Iterable[job_pb.PlanStop]) -> i
 
 
 def get_order_fields(stop: Message, *without: str) -> dict[str, Any]:
-    """Return the fields of a stop that a client can order and that are set, by name."""
+    """Return a stop's populated, client-specified fields as a dictionary, excluding those listed in ``without``."""
     names = job_pb.Stop.DESCRIPTOR.fields_by_name
     return {
         field.name: value for field, value in stop.ListFields() if field.name in names and field.name not in without
@@ -159,7 +159,7 @@ def get_order_fields(stop: Message, *without: str) -> dict[str, Any]:
 
 
 def build_second_attempt(stop: job_pb.JobStop) -> job_pb.JobStop:
-    """Return a new stop that repeats a failed one, without its window."""
+    """Build a new stop that retries a failed one, without its time window."""
     return job_pb.JobStop(
         purpose=SECOND_ATTEMPT,
         first_attempt_id=stop.first_attempt_id or stop.stop_id,
@@ -169,15 +169,15 @@ def build_second_attempt(stop: job_pb.JobStop) -> job_pb.JobStop:
 
 
 def with_route(job: job_pb.Job, route: Sequence[job_pb.JobStop]) -> job_pb.Job:
-    """Return a copy of a job with another route. Every change of stops passes through here.
+    """Return a copy of a job with a new route. All route changes go through this function.
 
-    New stops get an id. Known ones keep their record, and are marked as removed if the route lacks them. A courier who
-    has arrived at a stop is en route again if it moves, or if other stops come before it. The trip is not
-    measured again.
+    New stops are assigned an ID. Existing stops keep their progress, or are marked as removed if they are not in the
+    new route. A recorded arrival is cleared if the stop moves or is no longer the next one. The trip's distance and
+    duration are not recalculated.
     """
     new_job = copy_message(job)
     old_stops = {stop.stop_id: stop for stop in job.stops}
-    next_id = len(job.stops) - 1  # ids count from 1, without the pickup and the drop-off
+    next_id = len(job.stops) - 1  # IDs start at 1, not counting the pickup and drop-off
 
     del new_job.stops[:]
     for route_stop in route:
@@ -196,32 +196,32 @@ def with_route(job: job_pb.Job, route: Sequence[job_pb.JobStop]) -> job_pb.Job:
         if index != FIRST or stop.place.position != get_stop(job, stop.stop_id).place.position:
             stop.ClearField("arrive_time")
 
-    # The old stops that remain are those that the route lacks.
+    # Anything left in old_stops is not in the new route.
     for index, stop in enumerate(job.stops):
         if stop.stop_id in old_stops:
             removed_stop = copy_message(stop)
             removed_stop.state = job_pb.STOP_STATE_REMOVED
             new_job.stops.insert(min(index, len(new_job.stops) - 1), removed_stop)
 
-    if route[FIRST].after != job.stops[FIRST].after:  # the client's new time replaces what was expected
+    if route[FIRST].after != job.stops[FIRST].after:  # a new pickup time invalidates earlier estimates and reports
         for field in ("due_pickup_time", "estimated_ready_time", "ready_spread", "ready_time", "ready_report_time"):
             new_job.ClearField(field)
 
     return new_job
 
 
-# --- Progress at the stops
+# --- Stop progress
 
 
 def end_stop(job: job_pb.Job, stop: job_pb.JobStop, at: Timestamp, *, failed: bool = False) -> None:
-    """Record that the courier has served a stop of a job or has given it up, in place."""
+    """Mark a stop as served or failed, and its job as picked up."""
     job.state = job_pb.JOB_STATE_PICKED_UP
     stop.state = job_pb.STOP_STATE_FAILED if failed else job_pb.STOP_STATE_SERVED
     stop.end_time.CopyFrom(at)
 
 
 def reach_last_stop(job: job_pb.Job, at: Timestamp) -> bool:
-    """End the stops before the last one whose reports the app has skipped, in place. Return whether there are any."""
+    """Mark any open stops before the last as served, as apps may skip reports. Return whether there were any."""
     skipped = open_stops(job)[:LAST]
     for stop in skipped:
         end_stop(job, stop, at)
@@ -229,7 +229,7 @@ def reach_last_stop(job: job_pb.Job, at: Timestamp) -> bool:
 
 
 def close_stops(job: job_pb.Job) -> None:
-    """Cancel the open stops of a job that ends, and record the outcome that follows from its stops, in place."""
+    """Cancel a finished job's open stops and derive its outcome from the stops that were served."""
     for stop in open_stops(job):
         stop.state = job_pb.STOP_STATE_CANCELLED
 
@@ -240,26 +240,26 @@ def close_stops(job: job_pb.Job) -> None:
 
 
 def count_passed_stops(job: job_pb.Job) -> int:
-    """Return how many stops of the route can no longer change: those that the courier has reached, except the last."""
+    """Count the stops that can no longer be changed: those already reached or finished, excluding the last stop."""
     return sum(stop.HasField("arrive_time") or stop.HasField("end_time") for stop in get_route(job)[:LAST])
 
 
 def was_reached(stop: job_pb.JobStop) -> bool:
-    """Return whether the courier has served a stop, or has failed at its door."""
+    """Return whether the courier got to a stop, meaning that they served it or failed it on site."""
     is_failed_there = stop.state == job_pb.STOP_STATE_FAILED and (stop.nobody_there or stop.HasField("arrive_time"))
     return stop.state == job_pb.STOP_STATE_SERVED or is_failed_there
 
 
 def is_returning(job: job_pb.Job) -> bool:
-    """Return whether the last stop brings undelivered goods back."""
+    """Return whether the job's last stop is a return of undelivered goods."""
     return job.stops[LAST].purpose == RETURN
 
 
-# --- Times of a job
+# --- Job times
 
 
 class BookedTime(NamedTuple):
-    """The time from which a job's pickup follows: the index of its stop, the end of the window, and market time."""
+    """The window bound that determines a job's pickup time: its stop index, "after" or "before", and market time."""
 
     rank: int
     bound: str
@@ -267,7 +267,7 @@ class BookedTime(NamedTuple):
 
 
 def find_booked_time(kind: types_pb.JobKind.ValueType, route: Sequence[job_pb.JobStop]) -> BookedTime | None:
-    """Return the start of a route's first window, or else the deadline of a ride. Goods may arrive early."""
+    """Return the start of the route's first window, falling back to the deadline for rides (goods can arrive early)."""
     for index, stop in enumerate(route):
         if stop.after.seconds:
             return BookedTime(LAST if stop is route[LAST] else index, "after", timestamp_us(stop.after))
@@ -278,15 +278,15 @@ def find_booked_time(kind: types_pb.JobKind.ValueType, route: Sequence[job_pb.Jo
 
 
 def ordered_start_us(job: job_pb.Job) -> int:
-    """Return the earliest pickup that the order allows: the start of its window, or when the job was placed."""
+    """Return the earliest pickup time the order allows: the start of its window, or else when the job was placed."""
     first = job.stops[FIRST]
     return timestamp_us(first.after if first.HasField("after") else job.place_time)
 
 
 def due_pickup_us(job: job_pb.Job) -> int:
-    """Return when a job is due to be picked up: as booked, or back from its arrival, or when it was placed.
+    """Return when a job is due for pickup: the time derived from its arrival, the booked time, or the order time.
 
-    ``trips.fill_due_pickup`` counts back from the arrival when the job is priced or changed.
+    The derived time is set by ``trips.fill_due_pickup`` whenever the job is priced or changed.
     """
     if job.due_pickup_time.seconds:
         return max(timestamp_us(job.due_pickup_time), timestamp_us(job.place_time))
@@ -301,14 +301,14 @@ def has_ready_time(job: job_pb.Job) -> bool:
 
 
 def is_ready_time_estimated(job: job_pb.Job) -> bool:
-    """Return whether the market's estimate is all that is known of when the goods are ready."""
+    """Return whether a job's ready time is only an estimate, because none has been reported."""
     return job.HasField("estimated_ready_time") and not job.HasField("ready_time")
 
 
 def ready_us(job: job_pb.Job) -> int:
-    """Return when the pickup is expected to be possible: as last reported, or as estimated, or as ordered.
+    """Return when a job should be ready for pickup, preferring the latest report, then the estimate, then the order.
 
-    Only a parcel can be picked up before the time that the market has derived from its arrival.
+    Only parcels can be picked up before the pickup time derived from the requested arrival.
     """
     if not job.HasField("ready_time"):
         return unreported_ready_us(job)
@@ -318,20 +318,20 @@ def ready_us(job: job_pb.Job) -> int:
 
 
 def unreported_ready_us(job: job_pb.Job) -> int:
-    """Return when the pickup was expected to be possible before any report: as estimated, or as ordered."""
+    """Return a job's estimated or ordered ready time, ignoring any reports."""
     if job.HasField("estimated_ready_time"):
         return timestamp_us(job.estimated_ready_time)
     return ordered_start_us(job) if job.goods == PARCEL else due_pickup_us(job)
 
 
 def deadline_us(job: job_pb.Job) -> int:
-    """Return the latest arrival at the last stop that the client has set, or NEVER."""
+    """Return the client's deadline for the last stop, or NEVER if there is none."""
     last = job.stops[LAST]
     return timestamp_us(last.before) if last.HasField("before") else NEVER
 
 
 def trip_begun_us(job: job_pb.Job) -> int:
-    """Return when the trip of a picked-up job began, with the ordered service at its first stop."""
+    """Return when a picked-up job's trip started, counting the ordered service time at the pickup as part of it."""
     first = job.stops[FIRST]
     arrived_us = max(timestamp_us(first.arrive_time) or timestamp_us(job.assign_time), due_pickup_us(job))
     ended_us = timestamp_us(first.end_time)

@@ -16,14 +16,14 @@ from gig.v1 import types_pb2 as types_pb
 def compute_job_surcharges(
     job: job_pb.Job, rates: tuple[Rates, Rates], zones: ZoneSet, now_us: int, before: job_pb.Job | None = None
 ) -> Surcharges:
-    """Return the surcharges of a job's fare and of its pay.
+    """Return the surcharge lines for a job's fare and pay.
 
     Args:
         job: The job to price.
-        rates: The rates of its fare and of its pay.
+        rates: The fare rates and pay rates.
         zones: The market's zones.
         now_us: The market time, in microseconds.
-        before: If the job is being changed, the job without that change.
+        before: The previous version of the job, if it is being changed.
     """
     loads = [stop.loaded for stop in get_route(job) if not stop.first_attempt_id]
     parcels = sum(load.parcels for load in loads)
@@ -51,9 +51,9 @@ def compute_job_surcharges(
 def _is_urgent(
     tariff: policy_pb.Tariff, job: job_pb.Job, now_us: int, before: job_pb.Job | None, price: types_pb.Price
 ) -> bool:
-    """Return whether a job is urgent. ``price`` is its price before a change.
+    """Return whether the urgency surcharge applies. ``price`` is the job's price before any change.
 
-    A job becomes urgent only when it is placed, or when a change leaves less time. It never does by waiting.
+    A job can only become urgent when it is placed or its deadline is brought forward, never just by waiting.
     """
     left_us = _time_left_us(job, now_us)
     is_tighter = before is None or left_us < _time_left_us(before, now_us)
@@ -63,7 +63,7 @@ def _is_urgent(
 
 
 def _time_left_us(job: job_pb.Job, now_us: int) -> float:
-    """Return the time from now to the deadline of the ordered drop-off, or infinity without one."""
+    """Return the time left until the ordered drop-off's deadline, or infinity if it has none."""
     dropoff = next((stop for stop in job.stops if stop.purpose == DROPOFF), job.stops[LAST])
     if not dropoff.HasField("before"):
         return inf

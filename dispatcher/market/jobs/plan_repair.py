@@ -42,7 +42,7 @@ Report = events_pb.JobPickedUp | events_pb.StopReported
 
 @decides(courier_pb.ChooseNextStopRequest)
 def choose_next_stop(state: MarketState, request: courier_pb.ChooseNextStopRequest, context: Context) -> str:
-    """Move the next stop of each job to the front of the plan. The courier may cause delays, but not an overload."""
+    """Move each given job's next stop to the front of the plan. Delays are allowed, but overloading is not."""
     courier_id = request.courier_id
     jobs = [get_held_job(state, job_id, courier_id) for job_id in request.job_ids]
     chosen_stops = [get_open_stop_keys(job)[FIRST] for job in jobs]
@@ -64,12 +64,12 @@ def choose_next_stop(state: MarketState, request: courier_pb.ChooseNextStopReque
 def keep_plan_valid(
     state: MarketState, report: Report, position: PositionUpdate | None, now_us: int, drafts: Drafts
 ) -> None:
-    """Keep the courier's plan within the vehicle's capacity after a drafted ``report``.
+    """Keep the courier's plan within vehicle capacity after ``report`` has been drafted.
 
-    Where needed, add a new order of stops to the report, withdraw the open offer, and release jobs that no longer fit.
+    If necessary, add a reordered plan to the report, withdraw the open offer and release jobs that no longer fit.
 
     Raises:
-        WrongState: The report loads more than the vehicle holds, or leaves no room for the jobs that are in it.
+        WrongState: The reported stop would overload the vehicle or leave no room for the jobs already on board.
     """
     courier = state.couriers[report.courier_id]
     old_job = state.jobs[report.job_id]
@@ -102,7 +102,7 @@ def keep_plan_valid(
             raise _build_capacity_error(job)
 
     if current_problem.plan().overload:
-        # Prefer another order, if that breaks no promise. Otherwise jobs with an earlier pickup get the room first.
+        # Prefer reordering if it keeps every promise. Otherwise, give priority to the jobs with earlier pickups.
         plan = find_changed_plan(state, old_job, job, position_delta, now_us)
         if plan.violations:
             remaining_ids -= _find_jobs_without_room(current_problem)
@@ -127,19 +127,19 @@ def keep_plan_valid(
 
 
 def _copy_after_stop(old_job: job_pb.Job, stop_id: int, now_us: int, *, failed: bool) -> job_pb.Job:
-    """Return a copy of a job as it is after the report of a stop."""
+    """Return a copy of a job with a stop report applied."""
     job = copy_message(old_job)
     if stop_id == job.stops[LAST].stop_id:
         reach_last_stop(job, timestamp(now_us))
     else:
-        if job.state != lifecycle.PICKED_UP:  # an operator's record of a later stop includes the pickup
+        if job.state != lifecycle.PICKED_UP:  # when an operator records a later stop, the pickup is implied
             end_stop(job, job.stops[FIRST], timestamp(now_us))
         end_stop(job, get_stop(job, stop_id), timestamp(now_us), failed=failed)
     return job
 
 
 def _find_jobs_without_room(problem: PlanProblem) -> set[str]:
-    """Return the jobs, not picked up yet, that would add to the vehicle's overload. Earlier pickups get room first."""
+    """Return the IDs of uncollected jobs that would worsen the overload, giving priority to earlier pickups."""
     couriers = problem.problem.couriers
     capacity = couriers.capabilities.load[0]
     job_ids = np.array([stop.job_id for stop in problem.stops])
@@ -170,7 +170,7 @@ def _release_for_capacity(job: job_pb.Job, drafts: Drafts) -> None:
 
 
 def _loads_too_much(before: PlanProblem, after: PlanProblem) -> bool:
-    """Return whether a report raises the load in the vehicle beyond its capacity."""
+    """Return whether a report increases the load and leaves the vehicle over capacity."""
     couriers = after.problem.couriers
     aboard = couriers.plans.aboard
     exceeds_capacity = aboard > couriers.capabilities.load

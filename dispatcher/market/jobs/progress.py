@@ -83,12 +83,12 @@ from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import ReportProgressRequest
 from gig.v1.types_pb2 import Reason
 
-# The first and the last stop have steps of their own. A report that names its stop can use the general ones.
+# The first and last stops have dedicated steps, but a report that specifies its stop can use the generic ones.
 _SPECIFIC_STEPS = {(FIRST, COMPLETED): PICKED_UP, (LAST, ARRIVED): ARRIVED_AT_LAST}
 
 
 class Report(NamedTuple):
-    """A reported step with the stop that it is about. FAILED at the pickup or the drop-off is about the whole job."""
+    """A reported step and the stop it refers to. FAILED at the pickup or drop-off applies to the whole job."""
 
     step: courier_pb.ProgressStep.ValueType
     stop: job_pb.JobStop
@@ -97,10 +97,10 @@ class Report(NamedTuple):
 
 
 def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progress, field: str = "progress") -> Report:
-    """Find the stop that a report is about.
+    """Validate a progress report and resolve the stop that it refers to.
 
     Raises:
-        InvalidField: The report does not fit its step or its stop. The error's path begins with ``field``.
+        InvalidField: A field is invalid for the report's step or stop. The error's path starts with ``field``.
         WrongState: The stop is not open.
     """
     step = progress.step
@@ -133,16 +133,16 @@ def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progre
 
 @decides(ReportProgressRequest)
 def report_progress(state: MarketState, request: ReportProgressRequest, context: Context) -> str:
-    """Advance a job by the step that the courier reports, at the time at which it happened.
+    """Apply a step reported by the courier, as of the time it actually happened.
 
     Returns:
-        The id of the job, or an empty string if the report waits for an operator.
+        The job ID, or an empty string if the report has been queued for an operator to review.
 
     Raises:
-        NotFound: There is no such job.
-        NotYours: The courier does not hold the job.
-        InvalidField: A field of the report does not fit its step or its stop.
-        WrongState: The step is not possible now, or lacks its proof.
+        NotFound: The job does not exist.
+        NotYours: The job is not assigned to the courier.
+        InvalidField: A field is invalid for the report's step or stop.
+        WrongState: The step is not allowed in the current state, or the required proof is missing.
     """
     now_us = context.now_us
     progress = request.progress
@@ -206,9 +206,9 @@ def draft_reported_cash(
     *,
     is_timed: bool = True,
 ) -> job_pb.Job:
-    """Draft the cash of the stops that a report ends, before its step can raise the fare. Return the job with it.
+    """Draft cash events for the stops that a report ends, before the step can raise the fare. Return the updated job.
 
-    ``is_timed``: as for ``draft_step``. A rider's cash pays for the waiting at the drop-off before it is a tip.
+    See ``draft_step`` for ``is_timed``. A rider's extra cash covers waiting at the drop-off before it counts as a tip.
     """
     progress = report.progress
     if not (progress.cash_minor_units or (report.visit.rank != FIRST and takes_cash(job))):
@@ -230,7 +230,7 @@ def draft_reported_cash(
 def draft_consequences(
     state: MarketState, position: commands.PositionUpdate | None, at_us: int, now_us: int, drafts: Drafts
 ) -> bool:
-    """Draft what the last drafted step means for the courier's other work. Return whether it ends their shift."""
+    """Draft the last drafted step's effects on the courier's other work, and return whether their shift ends."""
     last_event = drafts.events[-1]
     body_name = last_event.WhichOneof("body") or ""
     step = getattr(last_event, body_name)
@@ -251,15 +251,15 @@ def draft_step(
     *,
     is_timed: bool = True,
 ) -> None:
-    """Draft the event of a step.
+    """Draft the events for a reported step.
 
     Args:
-        state: The market.
+        state: The market state.
         job: The job before the step.
         report: The step and its stop.
-        at_us: When the step happened. Waiting, guarantees and fault depend on it.
-        drafts: Receives the events.
-        is_timed: Whether ``at_us`` is the actual time of the step. Otherwise no waiting is priced.
+        at_us: When the step happened, which affects waiting charges, pay floors and fault.
+        drafts: Collects the drafted events.
+        is_timed: Whether ``at_us`` is the step's actual time. If not, waiting is neither charged nor paid.
     """
     waited_until_us = at_us if is_timed else 0
     progress = report.progress
@@ -307,7 +307,7 @@ def draft_step(
 
 
 def _fails_at_door(job: job_pb.Job, report: Report, context: Context) -> bool:
-    """Return whether a report of FAILED is about the last door, and not about a job that cannot go on."""
+    """Return whether a FAILED report is a failed attempt at the last stop, as opposed to abandoning the job."""
     progress = report.progress
     if progress.nobody_there or progress.goods_left or open_stops(job) != [report.stop]:
         return progress.nobody_there
@@ -316,7 +316,7 @@ def _fails_at_door(job: job_pb.Job, report: Report, context: Context) -> bool:
 
 
 def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events_pb.JobFailed:
-    """Draft the end of a job whose goods have returned. It is settled like a completed one."""
+    """Draft the JobFailed event for a job whose goods were returned. The job is billed as if it had been completed."""
     failed = events_pb.JobFailed(
         reason="the goods were returned",
         fault=job.follow_up.fault or job_pb.FAULT_CLIENT,
@@ -332,16 +332,16 @@ def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events
 def fill_waiting(
     event: Waiting, state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, visit: Visit, ended_us: int
 ) -> bool:
-    """Fill in what the client pays and the courier earns for waiting at a stop. Return whether there is such a line.
+    """Set the event's fare and pay lines for waiting at a stop, and return whether either is non-zero.
 
-    Waiting counts from the reported arrival, without the time that a tariff's rate per minute covers already. A client
-    never pays for the time before their window, for the market's estimate, nor at a handover. The platform pays once
-    for a minute in which the courier waits for several pickups.
+    Waiting starts at the reported arrival and excludes time already covered by the tariff's per-minute rate. Clients
+    are never charged before their window opens, for errors in the estimated ready time, or at a handover. If the
+    courier waits for several pickups at once, the platform pays for each minute only once.
     """
     arrived_us = timestamp_us(stop.arrive_time)
     if not 0 < arrived_us < ended_us:
         return False
-    if visit.rank == LAST and METER in [line.kind for line in job.fare.lines]:  # the meter has counted the wait
+    if visit.rank == LAST and METER in [line.kind for line in job.fare.lines]:  # the meter already includes the wait
         return False
 
     policy = state.get_job_policy(job)
@@ -371,9 +371,9 @@ def fill_waiting(
 
 
 def _compute_priced_stay_end_us(state: MarketState, job: job_pb.Job, visit: Visit, from_us: int) -> int:
-    """Return until when a stay at a stop from ``from_us`` on is part of the priced trip.
+    """Return the time until which a stay starting at ``from_us`` is already covered by the trip price.
 
-    The trip has the stop's service, and the wait for each window after the pickup, wherever the courier spends it.
+    The price covers the stop's service time and all waits for windows after pickup, wherever the courier spends them.
     """
     opens_us = 0 if visit.rank == FIRST else visit.after_us
     served_us = max(from_us, opens_us) + (visit.service_us or 0)
@@ -386,7 +386,7 @@ def _compute_priced_stay_end_us(state: MarketState, job: job_pb.Job, visit: Visi
 
 
 def _add_last_wait(event: Waiting, state: MarketState, job: job_pb.Job, report: Report, ended_us: int) -> job_pb.Job:
-    """Fill in the waiting at the last stop, and return the job with these lines: a copy, if there are any."""
+    """Set the event's waiting lines for the last stop, and return the job including them (a copy, if it changed)."""
     if fill_waiting(event, state, job, report.stop, report.visit, ended_us):
         job = copy_message(job)
         add_waiting(job, event)
@@ -394,9 +394,9 @@ def _add_last_wait(event: Waiting, state: MarketState, job: job_pb.Job, report: 
 
 
 def compute_free_wait_end_us(state: MarketState, job: job_pb.Job) -> int:
-    """Return until when a courier at the pickup waits at no cost to the client, or 0 if there is no limit.
+    """Return when free waiting at the pickup ends, or 0 if it is unlimited.
 
-    From then on, waiting is charged, or the courier can report a no-show.
+    After this time, either the client is charged for waiting or the courier can report a no-show.
     """
     ends_us = [compute_no_show_us(state, job)]
     tariff = state.fare_tariff(job)
@@ -410,18 +410,18 @@ def compute_free_wait_end_us(state: MarketState, job: job_pb.Job) -> int:
 
 
 def compute_no_show_us(state: MarketState, job: job_pb.Job) -> int:
-    """Return from when a courier at the pickup can report a no-show, or 0 if the policy has no such rule."""
+    """Return the earliest time at which the courier can report a no-show, or 0 if the policy has no no-show rule."""
     rules = state.get_job_policy(job).jobs
     return _get_no_show_start_us(job) + duration_us(rules.no_show_after) if rules.HasField("no_show_after") else 0
 
 
 def _get_no_show_start_us(job: job_pb.Job) -> int:
-    """Return from when the wait at a pickup counts towards a no-show."""
+    """Return when waiting at the pickup starts to count towards a no-show."""
     return max(timestamp_us(job.stops[FIRST].arrive_time), ready_us(job), get_client_wait_start_us(job))
 
 
 def _build_no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> events_pb.JobCancelled:
-    """Return the cancellation of a job whose client did not come. Raise WrongState if it is too early."""
+    """Build the cancellation event for a no-show. Raise WrongState if it is too early or the policy has no rule."""
     policy = state.get_job_policy(job)
     if not policy.jobs.HasField("no_show_after"):
         text = "the policy of this market has no rule for no-shows"
@@ -449,9 +449,9 @@ def _build_no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int)
 
 
 def compute_job_top_up(state: MarketState, job: job_pb.Job, at_us: int) -> types_pb.PriceLine | None:
-    """Return the top-up to the pay guarantee for the courier's part of a job that ends at ``at_us``, or None.
+    """Return the pay floor top-up for the courier's part of a job ending at ``at_us``, or None if none is due.
 
-    Use the highest guarantee of all policies in force since the job was priced.
+    The highest floor of any policy in force since the job was priced applies.
     """
     if not (state.job_rules.has_job_floor or state.policy_history.earlier):
         return None
@@ -471,10 +471,10 @@ def compute_job_top_up(state: MarketState, job: job_pb.Job, at_us: int) -> types
 def _give_up(
     state: MarketState, job: job_pb.Job, report: Report, at_us: int, waited_until_us: int, drafts: Context
 ) -> None:
-    """Draft the event for a courier who gives up a job.
+    """Draft the events for a courier giving up a job.
 
-    Before the pickup, the job queues again. After the pickup, it fails, and waiting at its last stop counts. A
-    delivery goes on instead, unless the report says where its goods are.
+    Before pickup, the job is requeued. After pickup, it fails, and any waiting at the last stop is priced. However, a
+    delivery stays open unless the report states where the goods were left.
     """
     reason = report.progress.reason
     if job.state != lifecycle.PICKED_UP:
@@ -506,7 +506,7 @@ def _give_up(
 
 
 def _keep_goods(state: MarketState, job: job_pb.Job, reason: str, at_us: int, context: Context) -> None:
-    """Draft that a courier cannot deliver the goods aboard. They return if they can, and the desk learns of it."""
+    """Record that the courier cannot deliver the goods on board, add a return if possible, and alert the desk."""
     if not call_off(state, job, by=lifecycle.COURIER, fault=job_pb.FAULT_NOBODY, at_us=at_us, context=context):
         context.add(stop_changed=events_pb.StopChanged(job=job, plan=state.couriers[job.courier_id].plan))
 
@@ -515,13 +515,13 @@ def _keep_goods(state: MarketState, job: job_pb.Job, reason: str, at_us: int, co
     body.job.stops[LAST].reason = reason
 
 
-# --- Stops between pickup and drop-off
+# --- Intermediate stops
 
 
 def _report_stop(state: MarketState, job: job_pb.Job, report: Report, waited_until_us: int, drafts: Drafts) -> None:
-    """Draft the event of a report about a stop. The courier makes the stops in order.
+    """Draft the event for an intermediate stop. Stops must be reported in order.
 
-    A stop that cannot be served does not end the job, and lowers neither fare nor pay.
+    A failed stop does not end the job or reduce the fare or pay.
     """
     stop = report.stop
     next_stop = open_stops(job)[FIRST]
@@ -541,7 +541,7 @@ def _report_stop(state: MarketState, job: job_pb.Job, report: Report, waited_unt
 
 
 def _draft_report(job: job_pb.Job, report: Report, drafts: Drafts) -> events_pb.StopReported:
-    """Draft a report about a stop after the pickup. Raise WrongState for a second arrival."""
+    """Draft a StopReported event for a stop after the pickup. Raise WrongState for a duplicate arrival."""
     if report.step not in (COMPLETED, FAILED) and report.stop.HasField("arrive_time"):
         raise WrongState("STOP_REPORTED", f"{format_stop_name(report.stop)} already has this report", job_id=job.job_id)
     return drafts.add(stop_reported=_build_stop_event(job, report)).stop_reported
@@ -560,9 +560,9 @@ def _build_stop_event(job: job_pb.Job, report: Report) -> events_pb.StopReported
 
 
 def _check_proofs(state: MarketState, job: job_pb.Job, report: Report) -> None:
-    """Raise WrongState if the courier lacks a code, photo or signature for a step that is otherwise possible.
+    """Raise WrongState if an otherwise valid step is missing a required code, photo or signature.
 
-    Apps may skip the reports of ordered stops that need no proof.
+    Apps may skip reporting ordered stops that do not require proof.
     """
     if report.visit.rank == LAST and (report.step != FAILED or report.progress.nobody_there):
         for stop in job.stops[1:LAST]:
@@ -575,16 +575,16 @@ def _check_proofs(state: MarketState, job: job_pb.Job, report: Report) -> None:
         check_proof(state, job, report.stop, report.progress.code)
 
 
-# --- When a step happened
+# --- Step timing
 
 
 def compute_occurrence(
     state: MarketState, job: job_pb.Job, report: Report, context: Context
 ) -> events_pb.Occurred | None:
-    """Return when a step of a job happened, or None if the device did not report a time.
+    """Return when a step happened, or None if the device did not report a time.
 
-    The reported time is corrected by the offset of the device's clock. Then it is raised to the earliest time that the
-    policy, the previous steps and the courier's positions allow. It is never later than the report.
+    The reported time is corrected for the device's clock offset, then clamped. It can be no earlier than the policy,
+    the previous steps and the courier's GPS trail allow, and no later than when the report was received.
     """
     progress = report.progress
     if not progress.HasField("occurred_time"):
@@ -619,13 +619,13 @@ def compute_occurrence(
 
 
 def get_previous_step_us(job: job_pb.Job) -> int:
-    """Return the time of the last step of the job so far."""
+    """Return the time of the job's most recent step."""
     reported_us = (max(timestamp_us(stop.arrive_time), timestamp_us(stop.end_time)) for stop in job.stops)
     return max(timestamp_us(extract_courier_part(job).assign_time), *reported_us)
 
 
 def _with_last_stop(sightings: Sightings, job: job_pb.Job) -> Sightings:
-    """Add the last served stop of the job to the sightings, because the courier needs time to travel from there."""
+    """Add the job's last served stop to the sightings, because the courier needs time to travel from there."""
     for stop in reversed(job.stops):
         if stop.state == job_pb.STOP_STATE_SERVED:
             return sightings.with_position(timestamp_us(stop.end_time), *to_point(stop.place.position))

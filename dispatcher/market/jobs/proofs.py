@@ -19,15 +19,15 @@ from gig.v1 import job_pb2 as job_pb
 
 # --- One-time codes
 #
-# A code is derived from the market's secret and the job id, so it never appears in the log or its projections.
+# Codes are derived from the market's secret and the job ID, so they never appear in the log or its projections.
 
 CODE_DIGITS = 6
-# The error for a wrong code. The services limit how often a courier can cause it.
+# The error reason for an incorrect code. The service layer uses it to rate-limit a courier's guesses.
 WRONG_CODE = "WRONG_CODE"
 
 
 def compute_stop_code(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop) -> str:
-    """Return the code that the courier needs at a stop; empty if there is none, or if it is no longer of use."""
+    """Return the code required at a stop, or an empty string if no code is currently needed."""
     if stop.proof != job_pb.PROOF_KIND_CODE or stop.state != job_pb.STOP_STATE_OPEN or job.state == lifecycle.QUOTED:
         return ""
 
@@ -38,27 +38,27 @@ def compute_stop_code(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop)
 
 # --- Photos and signatures
 
-# Limits the files of a stop, so that couriers cannot fill the storage.
+# The maximum number of files per stop, so that couriers cannot exhaust the storage.
 MAX_PROOFS = 5
 
 
 @decides(commands.AddProof)
 def add_proof(state: MarketState, request: commands.AddProof, context: Context) -> str:
-    """Add a file to a job that the courier has picked up, or that has left them. A known file changes nothing."""
+    """Attach a proof file to a job that the courier has picked up or was taken off. Duplicate files are ignored."""
     job = get_job_or_past(state, request.job_id, context.past)
     proof = copy_message(request.proof)
     is_own = job.courier_id == request.courier_id
     has_finished = lifecycle.is_completed_by_courier(job)
     is_regular = is_own and (job.state in lifecycle.HELD or has_finished)
     if is_regular or not find_courier_part(state, job, request.courier_id):
-        get_picked_up_job(state, job.job_id, request.courier_id, "a proof")  # raises unless the job is aboard
+        get_picked_up_job(state, job.job_id, request.courier_id, "a proof")  # raises unless the job is picked up
 
     stop = find_latest_attempt(job, get_stop(job, proof.stop)) if proof.stop else job.stops[LAST]
     proof.stop = stop.stop_id
     if any((other.kind, other.sha256, other.stop) == (proof.kind, proof.sha256, proof.stop) for other in job.proofs):
         return job.job_id
 
-    # An earlier courier leaves a slot for the proof of the present one.
+    # A previous courier must leave one slot free for the current courier's proof.
     max_proofs = MAX_PROOFS if is_own else MAX_PROOFS - 1
     if sum(other.stop == proof.stop for other in job.proofs) >= max_proofs:
         raise WrongState("PROOFS_FULL", f"a stop can have at most {MAX_PROOFS} files", job_id=job.job_id)
@@ -72,7 +72,7 @@ def add_proof(state: MarketState, request: commands.AddProof, context: Context) 
 
 
 def check_proof(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, code: str) -> None:
-    """Raise WrongState if an open stop cannot be completed, because the proof that it requires is missing."""
+    """Raise WrongState if the proof required to complete an open stop is missing or incorrect."""
     required_kind = stop.proof
     name = format_stop_name(stop)
 

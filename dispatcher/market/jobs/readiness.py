@@ -24,13 +24,13 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import ReportReadyRequest
 
-# A report moves the pickup by at most this much. More is a change of the job, with its price and the courier's answer.
+# The furthest a report can move the pickup. Anything more needs a job change, with repricing and the courier's consent.
 MAX_PICKUP_SHIFT_US = 3600 * SECOND
 
 
 @decides(ReportReadyRequest)
 def report_ready(state: MarketState, request: ReportReadyRequest, context: Context) -> str:
-    """Record that the goods are ready, or when they will be. Prices, promise and courier stay as they are."""
+    """Record that the goods are ready, or when they will be. Prices, the promise and the assignment are unaffected."""
     now_us = context.now_us
     job = state.job(request.job_id)
     role = context.role or ""
@@ -53,7 +53,7 @@ def report_ready(state: MarketState, request: ReportReadyRequest, context: Conte
         at_us = max(timestamp_us(request.ready_time), timestamp_us(job.place_time))
 
     earliest_us = ordered_start_us(job) - MAX_PICKUP_SHIFT_US
-    # Repeated reports must not keep a courier waiting without end.
+    # Repeated reports must not keep a courier waiting indefinitely.
     since_us = timestamp_us(job.assign_time) if job.state in lifecycle.HELD else now_us
     closes_us = state.visits[job.job_id][FIRST].before_us
     max_postponed_us = max(due_pickup_us(job), since_us) + MAX_PICKUP_SHIFT_US
@@ -77,7 +77,7 @@ def report_ready(state: MarketState, request: ReportReadyRequest, context: Conte
 
 
 def _find_new_order(state: MarketState, job: job_pb.Job, at_us: int, now_us: int) -> list[StopKey]:
-    """Return the stops of a job's courier, if other jobs need a new order when the goods are ready at ``at_us``."""
+    """Return the courier's reordered stops for a new ready time of ``at_us``, or [] if the order is unchanged."""
     courier = state.couriers[job.courier_id]
     if len(courier.job_ids) == 1:
         return []

@@ -1,4 +1,4 @@
-"""Process couriers' stop reports, including cash collected and late reports for jobs they are no longer assigned.
+"""Process couriers' stop reports, including cash collected and late reports for jobs no longer assigned to them.
 
 Late reports are never discarded. They are held for an operator to review (see
 dispatcher.market.operations.late_reports).
@@ -47,7 +47,7 @@ PICKED_UP = courier_pb.PROGRESS_STEP_PICKED_UP
 ARRIVED_AT_LAST = courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF
 NO_SHOW = courier_pb.PROGRESS_STEP_NO_SHOW
 STEPS_AT_FIRST = (ARRIVED, PICKED_UP, NO_SHOW)
-# Steps that do not give an interrupted job back to the courier who reports them.
+# Reporting one of these steps does not restore an interrupted job to the courier.
 GIVING_UP = (FAILED, NO_SHOW, *lifecycle.FOLLOW_UP_STEPS)
 _GENERAL_STEPS = {PICKED_UP: COMPLETED, NO_SHOW: FAILED, ARRIVED_AT_LAST: ARRIVED}
 
@@ -58,7 +58,7 @@ _GENERAL_STEPS = {PICKED_UP: COMPLETED, NO_SHOW: FAILED, ARRIVED_AT_LAST: ARRIVE
 def build_stop_report(
     state: MarketState, job: job_pb.Job, courier_id: str, progress: courier_pb.Progress, at_us: int, field: str
 ) -> StopReport:
-    """Return a step with its stop and its cash. Raise InvalidField, with a path that begins with ``field``."""
+    """Build a StopReport, including cash, from a progress report. InvalidField paths are prefixed with ``field``."""
     stop = job.stops[FIRST if progress.step in STEPS_AT_FIRST else LAST]
     if progress.stop:
         stop = find_latest_attempt(job, get_stop(job, progress.stop, f"{field}.stop"))
@@ -83,7 +83,7 @@ def build_stop_report(
 def _fill_fare_and_tip(
     report: StopReport, job: job_pb.Job, stop: job_pb.JobStop, progress: courier_pb.Progress
 ) -> None:
-    """Let a ride's cash pay its fare, however it was ordered. At the end of the ride, the rest is a tip."""
+    """Apply a rider's cash to the fare, even if the ride was not a cash job. Any excess at the last stop is a tip."""
     report.pays_fare = not job.pays_cash
     if report.step != COMPLETED or stop.stop_id != job.stops[LAST].stop_id:
         return
@@ -108,7 +108,7 @@ def _build_report_with_due_cash(
 
 
 def build_skipped_reports(job: job_pb.Job, report: StopReport) -> list[StopReport]:
-    """Return the reports of earlier stops that a report about the last stop implies, because apps may skip them."""
+    """Build the reports for earlier stops that are implied by a report for the last stop, since apps may skip them."""
     if report.stop != job.stops[LAST].stop_id:
         return []
 
@@ -120,14 +120,14 @@ def build_skipped_reports(job: job_pb.Job, report: StopReport) -> list[StopRepor
 
 
 def check_cash_reason(cash: job_pb.CashTaken, progress: courier_pb.Progress) -> None:
-    """Raise InvalidField if a courier knowingly reports another amount than is due, and does not say why."""
+    """Raise InvalidField if the courier knowingly reports an amount other than the one due without giving a reason."""
     if differs_from_due(cash) and not (_is_shown(progress) or cash.reason):
         text = f"is required, because {cash.due_minor_units} is due. If the app showed another amount, send it too"
         raise InvalidField("progress.cash_reason", f"{text}, in shown_cash_minor_units", "REASON_REQUIRED")
 
 
 def draft_cash(job: job_pb.Job, reports: Iterable[StopReport], drafts: Drafts) -> job_pb.Job:
-    """Draft the cash of the stops at which some is due or taken. Return a copy of the job that has it."""
+    """Draft a CashReported event for each stop with cash due or collected, and return an updated copy of the job."""
     job = copy_message(job)
     for report in reports:
         if report.cash.minor_units or report.cash.due_minor_units:
@@ -136,15 +136,15 @@ def draft_cash(job: job_pb.Job, reports: Iterable[StopReport], drafts: Drafts) -
     return job
 
 
-# --- The stop of a report
+# --- Resolving a report's stop
 
 
 def name_former_stop(
     job: job_pb.Job, progress: courier_pb.Progress, context: Context, clock_offset_us: int = 0
 ) -> courier_pb.Progress:
-    """Return a report without a stop as one about the drop-off, if its author cannot have known of the job's call-off.
+    """Attribute a report with no stop to the drop-off if the sender seems unaware that the job was called off.
 
-    Otherwise it would count as the return of the goods, and their cash could be booked at both stops.
+    Otherwise, the report would count as returning the goods, and the cash could be posted at both stops.
     """
     if not job.follow_up.called_off_by or progress.stop or progress.step not in (ARRIVED_AT_LAST, COMPLETED):
         return progress
@@ -162,7 +162,7 @@ def name_former_stop(
 
 
 def is_seen_at(job: job_pb.Job, stop: job_pb.JobStop, context: Context) -> bool:
-    """Return whether the newest position of a job's courier is at a stop."""
+    """Return whether the courier's latest GPS fix is at the given stop."""
     position = context.live.seen(job.courier_id)
     if position is None:
         return False
@@ -173,17 +173,17 @@ def is_seen_at(job: job_pb.Job, stop: job_pb.JobStop, context: Context) -> bool:
 
 
 def _replaces_cash(job: job_pb.Job, report: StopReport, progress: courier_pb.Progress) -> bool:
-    """Return whether the end of a job, reported against another bill than the recorded one, changes its cash or tip."""
+    """Return whether a completion report based on a different bill changes the job's recorded cash or tip."""
     taken = job.stops[LAST].cash_taken
     if report.step != COMPLETED or report.stop != job.stops[LAST].stop_id:
         return False
-    if not progress.HasField("cash_minor_units"):  # an amount that somebody has entered is better than a default
+    if not progress.HasField("cash_minor_units"):  # a default must not override an amount that someone entered
         return taken.due_minor_units == taken.minor_units != report.cash.minor_units
     return (report.cash.minor_units, report.cash.tip_minor_units) != (taken.minor_units, taken.tip_minor_units)
 
 
 def _lowers_top_up(job: job_pb.Job, work: InterruptedJob, report: StopReport) -> bool:
-    """Return whether a courier first reports an earlier end than the one from which the desk's top-up follows."""
+    """Return whether the courier's first completion report predates the desk's end time, on which a top-up is based."""
     is_end = (report.stop, report.step) == (job.stops[LAST].stop_id, COMPLETED)
     is_first = not any(other.courier_id and other.step == COMPLETED for other in work.recorded)
     has_top_up = job.ended_by == lifecycle.OPERATOR and any(line.kind == TOP_UP for line in job.pay.lines)
@@ -191,7 +191,7 @@ def _lowers_top_up(job: job_pb.Job, work: InterruptedJob, report: StopReport) ->
 
 
 def adds_information(earlier: Iterable[StopReport], report: StopReport, progress: courier_pb.Progress) -> bool:
-    """Return whether a report says more than the earlier ones: a further step at its stop, or another amount."""
+    """Return whether a report adds anything to the earlier ones: a new step at its stop or a different cash amount."""
     matches = [other for other in earlier if other.stop == report.stop and other.step in (report.step, COMPLETED)]
     if not matches:
         return True
@@ -199,7 +199,7 @@ def adds_information(earlier: Iterable[StopReport], report: StopReport, progress
 
 
 def prepend_skipped_reports(job: job_pb.Job, work: InterruptedJob, report: StopReport) -> list[StopReport]:
-    """Return a late report, preceded by the reports that it implies for stops that the courier has not ended."""
+    """Return a late report, preceded by the implied reports for any stops that the courier has not yet finished."""
     if report.step != COMPLETED:
         return [report]
 
@@ -209,10 +209,10 @@ def prepend_skipped_reports(job: job_pb.Job, work: InterruptedJob, report: StopR
 
 
 def keep_late_report(state: MarketState, request: courier_pb.ReportProgressRequest, context: Context) -> bool:
-    """Log a report about a job or a stop that has left the courier. Return whether it waits for an operator.
+    """Log a report for a job or stop that the courier no longer has, and return whether it is pending operator review.
 
-    Return False if the courier never held the job, or if the report is already recorded. For a report without cash,
-    also return False if it gives up a job that had not begun, or if the courier can still try the stop again.
+    Return False if the job was never assigned to the courier or the report is a duplicate. A report without cash is
+    also ignored if it gives up a job that had not started, or if the courier can still retry the stop.
     """
     progress = request.progress
     courier_id = request.courier_id
@@ -229,7 +229,7 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
     progress = name_former_stop(job, progress, context, offset_us)
     reported_job = view_as_reported(job, work)
     resumed_job = remove_call_off(reported_job)
-    if progress.stop == resumed_job.stops[LAST].stop_id:  # the fare was due at that door
+    if progress.stop == resumed_job.stops[LAST].stop_id:  # the fare was due at the original drop-off
         reported_job = resumed_job
 
     report = build_stop_report(state, reported_job, courier_id, progress, at_us, "progress")

@@ -33,7 +33,7 @@ from gig.v1.courier_service_pb2 import ReportProgressRequest
 
 
 def prepare_report(state: MarketState, request: ReportProgressRequest, context: Context) -> None:
-    """Draft the next step that gives an interrupted job back to the reporting courier, if any step is left."""
+    """Draft the next step, if any, in restoring an interrupted job to the courier who is reporting on it."""
     interrupted = state.incidents.interrupted.get((request.progress.job_id, request.courier_id))
     if interrupted is not None and request.progress.step not in GIVING_UP:
         return_job(state, interrupted, request, context.live.seen(request.courier_id), context)
@@ -46,9 +46,9 @@ def return_job(
     position: commands.PositionUpdate | None,
     context: Context,
 ) -> None:
-    """Draft the next step that returns an interrupted job to its courier, who was last seen at ``position``.
+    """Draft the next step in restoring an interrupted job to its courier, who was last seen at ``position``.
 
-    The steps continue the shift and accept the job again. If the job cannot return, there is no step.
+    The steps resume the shift, requeue the job and accept it again. Nothing is drafted if it cannot be restored.
     """
     now_us = context.now_us
     job = state.jobs.get(interrupted.job_id)
@@ -70,7 +70,7 @@ def return_job(
 
 
 def can_return(state: MarketState, job: job_pb.Job, interrupted: snapshot_pb.InterruptedJob, now_us: int) -> bool:
-    """Return whether the job is still open with the same trip, and the courier may hold it."""
+    """Return whether the job is still available, its trip is unchanged and the courier is eligible to take it."""
     courier_id = interrupted.courier_id
     job_count = count_urgent_jobs(state, [*state.couriers[courier_id].job_ids, job.job_id])
     return (
@@ -93,7 +93,7 @@ def _continue_shift(
     position: commands.PositionUpdate | None,
     drafts: Drafts,
 ) -> None:
-    """Bring the courier online as in their last shift, at their last known position."""
+    """Bring the courier back online at their last known position, with the settings from their last shift."""
     if position is None:
         pickup = to_point(job.stops[FIRST].place.position)
         position = commands.PositionUpdate(*pickup, timestamp_us(interrupted.assign_time))
@@ -120,7 +120,7 @@ def _give_back(
     now_us: int,
     drafts: Drafts,
 ) -> None:
-    """Withdraw the open offers of the job and of the courier. Then draft the job's offer and its acceptance."""
+    """Withdraw any open offers for the job or the courier, then draft a new offer and its acceptance."""
     withdrawal_reasons = {
         offer.offer_id: "an earlier courier continues the job" for offer in get_open_offers(state, job.offer_id)
     }
@@ -144,7 +144,7 @@ def _give_back(
 
 
 def _repeat_arrival(interrupted: snapshot_pb.InterruptedJob, progress: courier_pb.Progress, drafts: Drafts) -> None:
-    """Restore the arrival at the pickup. Skip it if the report has no time, or the silence would be paid as waiting."""
+    """Restore the arrival at the pickup, unless the report has no time: the outage would then be paid as waiting."""
     is_arrival = progress.step == courier_pb.PROGRESS_STEP_ARRIVED and progress.stop in (0, PICKUP_ID)
     if interrupted.HasField("arrive_time") and progress.HasField("occurred_time") and not is_arrival:
         occurred = events_pb.Occurred(time=interrupted.arrive_time, reported_time=interrupted.arrive_time)
@@ -161,9 +161,9 @@ def _imply_pickup(
     progress: courier_pb.Progress,
     context: Context,
 ) -> None:
-    """Draft the pickup if the report is about a later stop, because its own report was lost with the signal.
+    """Draft the pickup if the report is for a later stop, assuming that the pickup report was lost while offline.
 
-    Its time is estimated, and no waiting is priced. A pickup that needs a code must be reported.
+    The pickup time is estimated, and waiting is not priced. A pickup that requires a code must be reported explicitly.
     """
     report = read_report(state, job, progress)
     if report.visit.rank == FIRST or job.stops[FIRST].proof:

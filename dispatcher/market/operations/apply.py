@@ -44,7 +44,7 @@ _SUPERSEDED = " An operator has since corrected the bill, so this review no long
 
 # --- Interventions
 
-# After a restore, new jobs must not get the numbers of lost ones, which are on labels and in people's messages.
+# After a restore, skip ahead to avoid reusing the numbers of lost jobs, which still appear on labels and in messages.
 SKIPPED_JOB_NUMBERS = 10_000
 
 
@@ -98,7 +98,7 @@ def operator_acted(state: MarketState, event: Event) -> None:
 
 
 def _record_adjustment(state: MarketState, event: Event) -> None:
-    """Remember how much of an adjustment can still be taken back, and forget those that are too old."""
+    """Track how much of an adjustment can still be reversed, and evict expired adjustments."""
     cutoff_us = state.time_us - CORRECTABLE_US
     while state.payments.adjustments and timestamp_us(next(iter(state.payments.adjustments.values())).time) < cutoff_us:
         state.payments.adjustments.popitem(last=False)
@@ -124,7 +124,7 @@ def lost_job_completed(state: MarketState, event: Event) -> None:
 
 
 def _end_wait(state: MarketState, interrupted: snapshot_pb.InterruptedJob, event: Event) -> None:
-    """Clear a courier's waiting late reports, once an operator has accepted or refused them."""
+    """Clear a courier's pending late reports once an operator has accepted or rejected them."""
     del interrupted.waiting[:]
     interrupted.needs_operator = True
     interrupted.time.CopyFrom(event.time)
@@ -132,7 +132,7 @@ def _end_wait(state: MarketState, interrupted: snapshot_pb.InterruptedJob, event
 
 
 def ended_job_changed(state: MarketState, event: Event) -> None:
-    """Replace the record of a job that has ended or ends with this decision, if it is still in memory."""
+    """Replace a finished job with the version in the event, if the job is still in memory."""
     new_job = event_body(event).job
     job = state.jobs.get(new_job.job_id)
     if job is not None:
@@ -140,7 +140,7 @@ def ended_job_changed(state: MarketState, event: Event) -> None:
 
 
 def job_corrected(state: MarketState, event: Event) -> None:
-    """Replace the record of a job, list the cash that differs from its bill, and update the reviews of its holds."""
+    """Replace a corrected job, record its cash discrepancies and update any open reviews of its held money."""
     body = event_body(event)
     new_job = body.job
     ended_job_changed(state, event)
@@ -191,12 +191,12 @@ def market_resumed(state: MarketState, event: Event) -> None:
         state.outages.restore_gap = state.outages.recent[-1]
         state.last_job_number += SKIPPED_JOB_NUMBERS
 
-    # Keep an outage only while jobs of that time can still be rated.
+    # Keep an outage only as long as the jobs that it affected can still be rated.
     oldest_us = state.time_us - duration_us(state.policy.ratings.window) - duration_us(state.policy.jobs.max_wait)
     while state.outages.recent[0][1] < oldest_us:
         state.outages.recent.popleft()
 
-    # The version that resumes the market may have milder rules.
+    # The release that resumes the market may have more lenient rules.
     recheck_old_findings(state)
     end_unfounded_watches(state)
 
@@ -244,7 +244,7 @@ def policy_set(state: MarketState, event: Event) -> None:
 
 
 def _reschedule_jobs(state: MarketState, old_matching: policy_pb.MatchingPolicy) -> None:
-    """Apply the times of a new policy to scheduled jobs. Reservations and their open offers stay."""
+    """Apply a new policy's timings to scheduled jobs, leaving reservations and their open offers unchanged."""
     matching = state.policy.matching
     has_changed = (old_matching.scheduling, old_matching.lead_time) != (matching.scheduling, matching.lead_time)
 
@@ -258,7 +258,7 @@ def _reschedule_jobs(state: MarketState, old_matching: policy_pb.MatchingPolicy)
 
 
 def _find_agreed_policies(state: MarketState) -> list[policy_pb.Policy]:
-    """Return the policies whose terms or guarantees still apply to a job, shift or pay period; the oldest first."""
+    """Return the policies whose terms or guarantees still apply to a job, shift or pay period, oldest first."""
     versions = [job.policy_version for job in state.jobs.values() if job.state not in lifecycle.TERMINAL]
     for courier_id, courier in state.couriers.items():
         clock = state.clocks[courier_id]
@@ -287,7 +287,7 @@ def zones_set(state: MarketState, event: Event) -> None:
 
 
 def _recompute_queue(state: MarketState) -> None:
-    """Compute the rows of all open jobs again: they depend on the policy."""
+    """Rebuild the row for every queued job, because the rows depend on the policy."""
     rows = [
         build_row_without_zones(state.jobs[job_id], state.visits[job_id], state.job_rules) for job_id in state.queue
     ]

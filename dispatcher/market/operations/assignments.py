@@ -68,7 +68,7 @@ AGREED = transparency_pb.ASSIGNMENT_MODE_AGREED
 
 @decides(transparency_pb.INTERVENTION_KIND_ASSIGN_JOB)
 def assign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Offer a job or a tour to a courier, or record that they have agreed to do it. Scheduled jobs are pinned."""
+    """Offer a job or tour to a courier, or assign it if they have already agreed. Scheduled jobs are pinned instead."""
     assignment = require_details(request, "assignment")
     courier_id = assignment.courier_id
     jobs = []
@@ -89,7 +89,7 @@ def assign_job(state: MarketState, request: InterveneRequest, context: Context) 
 def _assign_waiting_jobs(
     state: MarketState, jobs: list[job_pb.Job], request: InterveneRequest, context: Context
 ) -> None:
-    """Offer or give jobs that are due to a courier, as one tour."""
+    """Offer or assign waiting jobs to a courier as a single tour."""
     assignment = request.assignment
     courier_id = assignment.courier_id
     jobs_by_offer = {tour_job.offer_id: tour_job for tour_job in jobs}
@@ -103,7 +103,7 @@ def _assign_waiting_jobs(
         raise WrongState("ALREADY_OFFERED", "the courier already has an open offer of this job", job_id=jobs[0].job_id)
 
     reassignment = transparency_pb.INTERVENTION_KIND_REASSIGN_JOB
-    # Jobs are pinned if the courier is offline, or if they were offered before they are due.
+    # Pin the jobs instead if the courier is offline, or if any of them was offered before it was due.
     if not state.is_online(courier_id) or lifecycle.SCHEDULED in map(lifecycle.get_state_without_offer, jobs):
         for offered_job in jobs_by_offer.values():
             record_for_offered_couriers(state, context, reassignment, request, offered_job, courier_id)
@@ -160,7 +160,7 @@ def pin_series(state: MarketState, request: PinSeriesRequest, context: Context) 
 
 @decides(transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB)
 def unassign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Return a job to the queue. An open offer is withdrawn. A reserved job stays scheduled."""
+    """Requeue a job, withdrawing any open offers. A reserved job loses its reservation but stays scheduled."""
     job = state.job(context.item_id)
     if job.reservation.courier_id:
         take_reservation(state, job, transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
@@ -182,7 +182,7 @@ def unassign_job(state: MarketState, request: InterveneRequest, context: Context
 
 @decides(transparency_pb.INTERVENTION_KIND_REASSIGN_JOB)
 def reassign_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Take a job from its courier, and offer or give it to another one."""
+    """Unassign a job from its courier and offer or assign it to another."""
     job = state.job(context.item_id)
     assignment = require_details(request, "assignment")
     if is_reserved(job):
@@ -200,7 +200,7 @@ def reassign_job(state: MarketState, request: InterveneRequest, context: Context
         return job.job_id
 
     plan = build_checked_plan(state, [job], assignment, context)
-    # Draft a separate record, so that neither courier learns the other's id.
+    # Record a separate intervention so that neither courier can see the other's ID.
     decision_id = record_assignment(context, request, plan)
     withdraw_open_offers(state, [state.courier(assignment.courier_id).offer_id], context)
     draft_offer(state, [released_job], assignment, plan, decision_id, context)
@@ -209,7 +209,7 @@ def reassign_job(state: MarketState, request: InterveneRequest, context: Context
 
 @decides(transparency_pb.INTERVENTION_KIND_RETRY_MATCHING, transparency_pb.INTERVENTION_KIND_REQUEUE_JOB)
 def retry_matching(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Let the next rounds consider all couriers for a job that waits, or that has expired while waiting."""
+    """Let upcoming rounds reconsider all couriers for a waiting job, or requeue a job that expired while waiting."""
     job = get_job_or_past(state, context.item_id, context.past)
     if job.state == lifecycle.EXPIRED and job.HasField("place_time"):
         record_intervention(
@@ -239,7 +239,7 @@ def retry_matching(state: MarketState, request: InterveneRequest, context: Conte
 
 @decides(transparency_pb.INTERVENTION_KIND_END_SHIFT)
 def end_shift_by_operator(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """End a shift: now, or with the last job if a rider is aboard. The courier keeps goods, and is not at fault."""
+    """End a courier's shift without fault, after the last drop-off if a rider is on board. They keep any goods."""
     courier = get_working_courier(state, context.item_id, COURIER_KEEPS)
     record_intervention(context, transparency_pb.INTERVENTION_KIND_END_SHIFT, request, courier_id=courier.courier_id)
 
@@ -278,13 +278,13 @@ def build_checked_plan(
     context: Context,
     route: Sequence[job_pb.PlanStop] = (),
 ) -> Plan:
-    """Return the courier's plan with the jobs. Raise a DispatchError if the courier cannot or should not get them."""
+    """Return the courier's plan with the jobs added. Raise a DispatchError if the assignment is not allowed."""
     _check_evidence(assignment)
     plan = _plan_by_hand(state, jobs, assignment, context.live.seen(assignment.courier_id), context.now_us, route)
 
     accepted_names = set(assignment.accepted_violations) - CAPACITY
     if is_next_ride(state, state.courier(assignment.courier_id), [job.job_id for job in jobs]):
-        # An operator who chooses a busy driver accepts the wait. The decision still records it.
+        # Choosing a busy driver implies that the operator accepts the wait. The decision still records the violations.
         accepted_names |= {Reach.constraint.name, Promise.promise.name}
 
     violations = [violation for violation in plan.violations if violation.constraint not in accepted_names]
@@ -307,10 +307,10 @@ def _plan_by_hand(
     now_us: int,
     route: Sequence[job_pb.PlanStop] = (),
 ) -> Plan:
-    """Return the courier's plan with the jobs, with all its violations. Raise a DispatchError if there is none.
+    """Return the courier's plan with the jobs added and any violations. Raise a DispatchError if they are unavailable.
 
-    A single job is inserted at its best position. Several jobs are appended as a tour, or in the order of ``route``,
-    the plan of their former courier. Stops that are not in ``route`` come first.
+    A single job is inserted at the best position. Multiple jobs are appended as a tour, or follow the order of
+    ``route``, the previous courier's plan. Stops that are not in ``route`` come first.
     """
     courier = get_working_courier(state, assignment.courier_id)
     _check_free(state, jobs, courier, assignment)
@@ -331,11 +331,11 @@ def _plan_by_hand(
 def evaluate_candidate(
     state: MarketState, job_id: str, courier_id: str, position: commands.PositionUpdate | None, now_us: int
 ) -> lists_pb.Candidate:
-    """Return what would follow if a courier, who was last seen at ``position``, agreed to do a job now.
+    """Preview the effect of assigning a job now to a courier who was last seen at ``position``.
 
     Raises:
-        NotFound: There is no such job.
-        WrongState: The job does not wait, is not offered, and cannot be taken from its courier.
+        NotFound: The job does not exist.
+        WrongState: The job is neither queued nor offered, and cannot be unassigned.
     """
     job = state.job(job_id)
     evaluation = lists_pb.Candidate(courier_id=courier_id)
@@ -374,7 +374,7 @@ def _check_evidence(assignment: Assignment) -> None:
 def _check_free(
     state: MarketState, jobs: list[job_pb.Job], courier: courier_pb.Courier, assignment: Assignment
 ) -> None:
-    """Raise WrongState if the courier can take no more jobs, is blocked, or considers another offer."""
+    """Raise WrongState if the courier is at the job limit, is blocked, or has another offer pending."""
     courier_id = courier.courier_id
     if exceeds_job_limit(state, courier, [job.job_id for job in jobs], by_operator=True):
         job_limit = max_urgent_jobs(state, len(jobs))
@@ -399,7 +399,7 @@ def record_assignment(
     client_id: str = "",
     job_ids: Sequence[str] = (),
 ) -> str:
-    """Record the choice of a courier, and return the id of the decision."""
+    """Record an assignment as an intervention and return the decision ID."""
     assignment = request.assignment
     return record_intervention(
         context,
@@ -415,9 +415,9 @@ def record_assignment(
 
 
 def _record_with_clients(context: Context, request: InterveneRequest, plan: Plan, jobs: list[job_pb.Job]) -> str:
-    """Record an assignment, separately for each client so that none learns of another's jobs.
+    """Record an assignment separately for each client, so that clients cannot see each other's jobs.
 
-    Return the id of the decision that names the courier.
+    Return the ID of the decision that identifies the courier.
     """
     client_ids = dict.fromkeys(job.client_id for job in jobs)
     all_ids = [job.job_id for job in jobs]
@@ -433,7 +433,7 @@ def _record_with_clients(context: Context, request: InterveneRequest, plan: Plan
 
 
 def take_job(job: job_pb.Job, drafts: Drafts) -> job_pb.Job:
-    """Take a job from its courier, who is not at fault. Return a copy without their arrival and their detour."""
+    """Unassign a job without blaming its courier, and return a copy with their arrival and detour removed."""
     drafts.add(job_released=build_release_event(job, BY_OPERATOR, job_pb.FAULT_NOBODY, OPERATOR_DECIDED))
     released_job = copy_message(job)
     released_job.stops[FIRST].ClearField("arrive_time")
@@ -442,7 +442,7 @@ def take_job(job: job_pb.Job, drafts: Drafts) -> job_pb.Job:
 
 
 def withdraw_open_offers(state: MarketState, offer_ids: Iterable[str], drafts: Drafts) -> None:
-    """Withdraw each of these open offers once. Empty ids are left out."""
+    """Withdraw the given open offers, ignoring duplicate and empty IDs."""
     for offer_id in dict.fromkeys(filter(None, offer_ids)):
         drafts.add(offer_answered=build_withdrawal(state.offers.open[offer_id], OPERATOR_DECIDED))
 
@@ -475,7 +475,7 @@ def draft_offer(
 
 
 def _fill_pickup_route(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, context: Context) -> None:
-    """Fill in the distance and the duration to the pickup, including the stops before it."""
+    """Set the offer's distance and travel time to the pickup, via any earlier stops in the plan."""
     here = to_point(state.last_position(offer.courier_id, context.live.seen(offer.courier_id)))
     for stop in offer.plan:
         there = state.visit(stop).point

@@ -32,7 +32,7 @@ from gig.v1.operations_service_pb2 import InterveneRequest
 
 
 def _get_ended_job(state: MarketState, context: Context) -> tuple[job_pb.Job, History]:
-    """Return a copy of the job to correct, and its events."""
+    """Return a copy of the job being corrected, along with its event history."""
     job, history = get_job_with_history(state, context)
     job_id = job.job_id
     if job.state not in lifecycle.TERMINAL:
@@ -45,7 +45,7 @@ def _get_ended_job(state: MarketState, context: Context) -> tuple[job_pb.Job, Hi
 def _draft_new_bill(
     state: MarketState, job: job_pb.Job, history: History, context: Context, *, only_cash: bool = False
 ) -> job_pb.Job:
-    """Add the difference of a job's bill to the intervention that was just drafted, and draft the job's new record."""
+    """Add the change in a job's bill to the intervention just drafted, then draft and return the corrected job."""
     acted = context.events[LAST].operator_acted
     acted.work_time.CopyFrom(timestamp(known_end_us(job)))
     acted.postings.MergeFrom(rebill(state, job, [*context.events, *history], only_cash=only_cash))
@@ -53,7 +53,7 @@ def _draft_new_bill(
 
 
 def _draft_corrected_job(job: job_pb.Job, context: Context) -> job_pb.Job:
-    """Draft the new record of a job, and return it as its event holds it."""
+    """Draft a JobCorrected event and return the job stored in it."""
     event = context.add(job_corrected=events_pb.JobCorrected(job=job))
     event.job_corrected.job.sequence = event.sequence
     return event.job_corrected.job
@@ -64,7 +64,7 @@ def _draft_corrected_job(job: job_pb.Job, context: Context) -> job_pb.Job:
 
 @decides(transparency_pb.INTERVENTION_KIND_CORRECT_CASH)
 def correct_cash(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Post the difference between the cash that was really taken at a stop and the cash in the books."""
+    """Post the difference between the cash actually collected at a stop and the amount in the ledger."""
     job, history = _get_ended_job(state, context)
     correction = request.correction
     if not correction.HasField("cash_minor_units"):
@@ -77,14 +77,14 @@ def correct_cash(state: MarketState, request: InterveneRequest, context: Context
     if correction.cash_minor_units == booked:
         raise InvalidField("correction.cash_minor_units", "is the amount in the books already", "NOTHING_TO_CORRECT")
 
-    # Before a handover, another courier took the cash.
+    # If the stop came before a handover, the previous courier collected the cash.
     reports = (event.cash_reported.report for event in history)
     courier_id = next((report.courier_id for report in reports if report.stop == stop.stop_id), job.courier_id)
     progress = courier_pb.Progress(
         step=COMPLETED, stop=stop.stop_id, cash_minor_units=correction.cash_minor_units, cash_reason=request.reason
     )
     report = build_stop_report(state, job, courier_id, progress, context.now_us, "correction")
-    report.stop = stop.stop_id  # and not a later attempt at it
+    report.stop = stop.stop_id  # correct this stop, not a later attempt at it
 
     record_intervention(
         context,
@@ -105,7 +105,7 @@ def correct_cash(state: MarketState, request: InterveneRequest, context: Context
 
 @decides(transparency_pb.INTERVENTION_KIND_CORRECT_FARE)
 def correct_fare(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Set the final fare of a completed ride, and post the difference. The pay follows in proportion."""
+    """Set a completed ride's final fare and post the difference. The pay is adjusted proportionally."""
     job, history = _get_ended_job(state, context)
     fare = request.correction.fare_minor_units
     old_fare = job.fare.total.minor_units
@@ -140,14 +140,14 @@ def correct_fare(state: MarketState, request: InterveneRequest, context: Context
 def reprice_ended_job(
     state: MarketState, job: job_pb.Job, fare: int | None, code: types_pb.ReasonCode.ValueType, end_us: int = 0
 ) -> None:
-    """Set the final fare of a completed job, and raise its pay to the job's pay floor, in place.
+    """Set a completed job's final fare and top up its pay to the per-job floor.
 
     Args:
-        state: The market.
-        job: The completed job.
-        fare: The final fare in minor units, or None if it stays.
-        code: Who has set that fare.
-        end_us: When the job really ended, in market time, if that is newly known. Otherwise its pay floor stays.
+        state: The market state.
+        job: The completed job, which is modified in place.
+        fare: The final fare in minor units, or None to leave it unchanged.
+        code: Whether the fare came from the taximeter or an operator.
+        end_us: The job's actual end in market time, if newly known. If 0, the original pay floor is kept.
     """
     was_topped_up = any(line.kind == TOP_UP for line in job.pay.lines)
     old_pay = job.pay.total.minor_units
@@ -160,7 +160,7 @@ def reprice_ended_job(
         set_final_fare(job, fare, code)
 
     top_up = compute_job_top_up(state, job, end_us or timestamp_us(job.end_time)) or types_pb.PriceLine()
-    # The market may have had other floors at the job's end. Its floor was its pay if it was topped up, and else lower.
+    # The floors may have changed since the job ended. Its floor equalled its pay if topped up, and was lower otherwise.
     shortfall = max(old_pay - job.pay.total.minor_units, 0)
     if not end_us and (was_topped_up or top_up.minor_units > shortfall):
         top_up = types_pb.PriceLine(kind=TOP_UP, minor_units=shortfall, why=journal.CORRECTION)
@@ -172,7 +172,7 @@ def reprice_ended_job(
 
 @decides(transparency_pb.INTERVENTION_KIND_ADD_CHARGE)
 def add_charge(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Raise the fare of an ended job, and its pay by a part of that."""
+    """Add a charge to a finished job, optionally passing some of it on to the courier as pay."""
     job, _ = _get_ended_job(state, context)
     charge = request.correction.charge_minor_units
     pay = request.correction.pay_minor_units
@@ -192,12 +192,12 @@ def add_charge(state: MarketState, request: InterveneRequest, context: Context) 
     return job.job_id
 
 
-# --- Wrong deliveries
+# --- Delivery reversals
 
 
 @decides(transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY)
 def take_back_delivery(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Reverse the money of a delivery that has not happened, and place a new job for its goods. The job stays ended."""
+    """Reverse the postings for a delivery that never happened and place a replacement. The original is not reopened."""
     job, history = _get_ended_job(state, context)
     if job.kind != types_pb.JOB_KIND_DELIVERY or job.state != lifecycle.COMPLETED or job.HasField("replaced_by"):
         text = f"job {job.job_id!r} is not a completed delivery, or has been taken back already"
@@ -222,7 +222,7 @@ def take_back_delivery(state: MarketState, request: InterveneRequest, context: C
 
 
 def _place_replacement(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> job_pb.Job:
-    """Place the order of a job again, for now, and at its fare without waiting. The pay follows the new trip."""
+    """Place an immediate replacement job at the original fare, minus waiting charges. Pay is based on the new trip."""
     order = copy_message(job)
     for stop in order.stops:
         clear_fields(stop, ("after", "before", "hard_window"))

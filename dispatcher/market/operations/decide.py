@@ -43,7 +43,7 @@ from gig.v1.types_pb2 import Reason
 
 @decides(transparency_pb.INTERVENTION_KIND_CANCEL_JOB)
 def cancel_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Cancel a job in any state. Goods that are aboard return first, and other jobs end now."""
+    """Cancel an active job. If goods are on board, they are returned first; otherwise, the job ends immediately."""
     job = state.job(context.item_id)
     if not lifecycle.has_goods_aboard(job):
         return end_now(state, request, context)
@@ -60,7 +60,7 @@ def cancel_job(state: MarketState, request: InterveneRequest, context: Context) 
 
 
 def end_now(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """End a job. Before the pickup it is cancelled by the policy's table; afterwards it fails.
+    """End a job immediately. Before pickup, the policy's cancellation table applies; after pickup, the job fails.
 
     A courier who has picked up the job is paid in full. See ``draft_failure`` for what the client pays.
     """
@@ -101,7 +101,7 @@ def end_now(state: MarketState, request: InterveneRequest, context: Context) -> 
 
 @decides(transparency_pb.INTERVENTION_KIND_SEND_NOTICE)
 def send_notice(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Send a notice to a courier's app. An admitted courier can get it before the first shift."""
+    """Send a notice to a courier's app. Admitted couriers can receive notices even before their first shift."""
     courier_id = context.item_id
     if courier_id not in state.people.admissions:
         state.courier(courier_id)  # raises NotFound
@@ -119,7 +119,7 @@ def send_notice(state: MarketState, request: InterveneRequest, context: Context)
 
 @decides(transparency_pb.INTERVENTION_KIND_ADJUST_PAY)
 def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Pay a courier an additional amount, or correct an earlier adjustment. Return the id of the decision."""
+    """Pay a courier an additional amount or correct an earlier adjustment, and return the decision ID."""
     adjustment: PayAdjustment = require_details(request, "adjustment")
     courier = state.courier(context.item_id)
     if adjustment.job_id:
@@ -154,7 +154,7 @@ def _check_job(job: job_pb.Job, courier_id: str) -> None:
 
 
 def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id: str, now_us: int) -> None:
-    """Raise an error unless the earlier adjustment is recent, of this courier, and at least as high."""
+    """Raise an error unless the original adjustment is recent, belongs to this courier and covers the correction."""
     decision_id = adjustment.corrected_decision_id
     original = state.payments.adjustments.get(decision_id)
     if original is None or original.courier_id != courier_id or timestamp_us(original.time) < now_us - CORRECTABLE_US:
@@ -169,7 +169,7 @@ def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id:
 
 @decides(transparency_pb.INTERVENTION_KIND_REFUND)
 def refund(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Refund all or part of what a client paid for an ended job. The courier's pay does not change."""
+    """Refund all or part of what a client paid for a finished job. The courier's pay does not change."""
     job = get_job_or_past(state, context.item_id, context.past)
     if job.state not in lifecycle.TERMINAL:
         text = f"job {job.job_id!r} has not ended: cancel it first, or wait for its end"
@@ -202,12 +202,12 @@ def refund(state: MarketState, request: InterveneRequest, context: Context) -> s
     return job.job_id
 
 
-# --- Limits of clients
+# --- Client limits
 
 
 @decides(SetClientLimitsRequest)
 def set_client_limits(state: MarketState, request: SetClientLimitsRequest, context: Context) -> str:
-    """Set limits for a client, who need not have placed a job yet. Limits that the command does not name stay."""
+    """Set a client's limits, even before their first job. Omitted limits are kept unless ``reset_limits`` is set."""
     if not request.reset_limits and not request.limits.ListFields():
         raise InvalidField("limits", "must hold at least one limit, unless reset_limits is true")
 
@@ -230,7 +230,7 @@ MAX_PAUSE_US = 31 * DAY_US
 
 @decides(PauseIntakeRequest)
 def pause_intake(state: MarketState, request: PauseIntakeRequest, context: Context) -> str:
-    """Refuse new jobs with a pickup in a zone until a time. Another pause of the zone replaces an earlier one."""
+    """Reject new jobs with a pickup in a zone until the given time, replacing any existing pause for that zone."""
     until_us = timestamp_us(request.until_time)
     if all(zone.name != request.zone for zone in state.zones.zones):
         raise NotFound("zone", request.zone)
@@ -246,7 +246,7 @@ def pause_intake(state: MarketState, request: PauseIntakeRequest, context: Conte
 
 @decides(ResumeIntakeRequest)
 def resume_intake(state: MarketState, request: ResumeIntakeRequest, context: Context) -> str:
-    """End a pause early."""
+    """End a zone's intake pause early."""
     pause = state.pauses.get(request.zone)
     if pause is None or timestamp_us(pause.until_time) <= context.now_us:
         raise WrongState("NOT_PAUSED", f"the zone {request.zone!r} is not paused", zone=request.zone)
@@ -258,7 +258,7 @@ def resume_intake(state: MarketState, request: ResumeIntakeRequest, context: Con
 
 @decides(transparency_pb.INTERVENTION_KIND_MARK_RESOLVED)
 def mark_resolved(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Take a job's setback and its cash differences off the attention list. The ledger does not change."""
+    """Remove a job's reported problem and cash discrepancies from the attention list, without changing the ledger."""
     job_id = context.item_id
     has_cash_difference = any(difference.job_id == job_id for difference in state.incidents.cash_differences.values())
     if job_id not in state.incidents.setbacks and not has_cash_difference:

@@ -77,7 +77,7 @@ from gig.v1.operations_service_pb2 import Assignment, InterveneRequest
 
 @decides(transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB)
 def hand_over_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Pay the courier for their part of a job, and give the rest to a courier who has agreed."""
+    """Pay the courier for their part of a job, and assign the rest to another courier who has agreed to take it."""
     job = state.job(context.item_id)
     if job.state != lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can hand a job over only after its pickup"
@@ -99,7 +99,7 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
 
 @decides(transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE)
 def hand_over_route(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Give all work of a courier to another one who has agreed, and end the shift. Nobody is at fault."""
+    """Transfer all of a courier's work to another who has agreed to take it, and end their shift without fault."""
     courier = state.courier(context.item_id)
     assignment = require_details(request, "assignment")
     courier_id = courier.courier_id
@@ -141,7 +141,7 @@ def hand_over_route(state: MarketState, request: InterveneRequest, context: Cont
     for job in list_reserved_jobs(state, courier_id):
         try:
             reserve(state, job, request, context)
-        except WrongState:  # a later job must not keep the goods from moving on
+        except WrongState:  # a conflict with a future booking must not block the handover
             take_reservation(state, job, transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB, request, context)
 
     if state.is_online(courier_id):
@@ -151,9 +151,9 @@ def hand_over_route(state: MarketState, request: InterveneRequest, context: Cont
 
 
 def find_meetings(state: MarketState, courier_id: str) -> Iterator[Meeting]:
-    """Yield the handovers of goods that a courier still has to make or to receive.
+    """Yield the pending handovers in which a courier is giving or receiving goods.
 
-    The courier who gives the goods no longer holds the jobs, so a meeting place at a client's stop is hidden from them.
+    The outgoing courier no longer has the jobs, so a meeting place at a client's stop is hidden from them.
     """
     former_job_ids = []
     client_positions = []
@@ -172,8 +172,8 @@ def find_meetings(state: MarketState, courier_id: str) -> Iterator[Meeting]:
         if place is None:
             continue
 
-        # Of several former couriers, the one with the most recorded stops has the goods. A courier who lost the job
-        # before collecting them has not added a stop.
+        # If there are several previous couriers, the one with the most recorded stops has the goods, because a courier
+        # who lost the job before collecting them did not add a stop.
         interruptions = (record for record in state.incidents.interrupted.values() if record.job_id == job_id)
         giver = max(interruptions, key=lambda record: len(record.recorded), default=None)
         if giver is None or courier_id not in (giver.courier_id, job.courier_id):
@@ -188,10 +188,10 @@ def find_meetings(state: MarketState, courier_id: str) -> Iterator[Meeting]:
 def _take_load(
     state: MarketState, job: job_pb.Job, place: types_pb.Place, assignment: Assignment, context: Context
 ) -> job_pb.Job:
-    """Draft the end of the present courier's part of a job at a place. Return the rest as a job of its own."""
+    """Draft a handover at ``place`` that ends the current courier's part. Return the rest as a standalone job."""
     now_us = context.now_us
     job = copy_message(job)
-    for price in (job.fare, job.pay):  # the ride goes on, so its last driver enters the taximeter's amount
+    for price in (job.fare, job.pay):  # the ride continues, so the final driver enters the taximeter amount
         remove_lines(price, METER)
 
     new_job = _add_handover_stop(state, job, place, now_us)
@@ -212,7 +212,7 @@ def _take_load(
     body.postings.CopyFrom(journal.build_handover_postings(job, pay_lines))
 
     if state.phones is not None:
-        # The operator's word is the evidence that the trip was driven up to the handover.
+        # The operator's confirmation counts as evidence that the trip was driven as far as the handover.
         trail = JobTrail(state.with_jobs(new_job), new_job, Odometer(state, job.courier_id, now_us), now_us)
         trail.record.Clear()
         trail.vouch(find_last_handover(new_job), now_us)
@@ -227,14 +227,14 @@ def _give_jobs(
     context: Context,
     route: Sequence[job_pb.PlanStop] = (),
 ) -> None:
-    """Give jobs, or what is left of them, to the next courier in one offer. ``route`` is their order so far."""
+    """Assign jobs, or their remaining parts, to the new courier in one offer. ``route`` is the previous stop order."""
     assignment = request.assignment
     new_state = state.with_jobs(*jobs)
     plan = build_checked_plan(new_state, jobs, assignment, context, route)
     planned_job_ids = [stop.job_id for stop in plan.stops]
     jobs = sorted(jobs, key=lambda job: planned_job_ids.index(job.job_id))
 
-    # Draft a separate record, so that neither courier learns the other's id.
+    # Record a separate intervention so that neither courier can see the other's ID.
     decision_id = record_assignment(context, request, plan, job_ids=[job.job_id for job in jobs])
     withdraw_open_offers(state, [state.couriers[assignment.courier_id].offer_id], context)
 
@@ -244,7 +244,7 @@ def _give_jobs(
     for offered_job in offer_event.offer_made.offer.jobs:
         if state.jobs[offered_job.job_id].state == lifecycle.PICKED_UP:
             offered_job.handed_over = True
-            answer_event.offer_answered.ClearField("expected")  # announced times are about the real pickup
+            answer_event.offer_answered.ClearField("expected")  # announced times refer to the original pickup
 
 
 def _check_agreement(courier_id: str, assignment: Assignment) -> None:
@@ -257,7 +257,7 @@ def _check_agreement(courier_id: str, assignment: Assignment) -> None:
 
 
 def _add_handover_stop(state: MarketState, job: job_pb.Job, place: types_pb.Place, now_us: int) -> job_pb.Job:
-    """Return a copy of the job with the stop of the handover, and with the trip that leads there."""
+    """Return a copy of the job with a handover stop inserted and the trip recalculated to include it."""
     ahead = open_stops(job)
     behind = get_route(job)[: -len(ahead)]
     ahead = [stop for stop in ahead if stop.purpose != HANDOVER]
@@ -266,7 +266,7 @@ def _add_handover_stop(state: MarketState, job: job_pb.Job, place: types_pb.Plac
     check_stop_count(new_job)
 
     with rename_error_field("handover_place.position"):
-        # A stop that the courier has reached and not ended is left to the next courier.
+        # A stop that the courier has reached but not finished is left to the next courier.
         driven = measure_progress(state, job, to_point(place.position), now_us, passed=len(behind))
         fill_trip(state, new_job, now_us, driven)
     new_job.handover_detour_metres += new_job.trip_distance_metres - job.trip_distance_metres
@@ -282,12 +282,12 @@ def _get_requested_place(request: InterveneRequest) -> types_pb.Place | None:
 
 
 def _find_open_handover(job: job_pb.Job) -> types_pb.Place | None:
-    """Return where the load of a job is, if its courier has not collected it from the former one yet."""
+    """Return the handover location if the courier has yet to collect the load from their predecessor."""
     return next((stop.place for stop in open_stops(job) if stop.purpose == HANDOVER), None)
 
 
 def _find_common_place(state: MarketState, jobs: list[job_pb.Job], context: Context) -> types_pb.Place:
-    """Return where the courier of these jobs is. With several clients, leave out the address: it may be a client's."""
+    """Return the courier's location. If there are several clients, omit the address, which may belong to one."""
     latest_job = max(jobs, key=lambda job: job.sequence)
     place = _find_courier_place(state, latest_job, context.live.seen(latest_job.courier_id))
     if len({job.client_id for job in jobs}) == 1:
@@ -298,7 +298,7 @@ def _find_common_place(state: MarketState, jobs: list[job_pb.Job], context: Cont
 def _find_courier_place(
     state: MarketState, job: job_pb.Job, position: commands.PositionUpdate | None
 ) -> types_pb.Place:
-    """Return where the job's courier is. Raise InvalidField if that would reveal the courier's home to the client."""
+    """Return the courier's location. Raise InvalidField if it could reveal their home to the client."""
     if job.kept.keeper:
         text = "is required, because the courier is offline: name where the next courier gets the goods"
         raise InvalidField("handover_place", text, "PLACE_REQUIRED")
@@ -315,7 +315,7 @@ def _find_courier_place(
 
 
 def _measure_served_part(state: MarketState, job: job_pb.Job, new_job: job_pb.Job) -> Served:
-    """Return the route of the present courier up to the handover in ``new_job``, with the time at their stops."""
+    """Measure the current courier's route up to the handover in ``new_job``, including time spent at stops."""
     begin = find_last_handover(job)
     end = find_last_handover(new_job)
     legs = get_priced_legs(new_job)[begin + 1 : end + 1]
@@ -329,7 +329,7 @@ def _measure_served_part(state: MarketState, job: job_pb.Job, new_job: job_pb.Jo
 def _price_served_part(
     state: MarketState, job: job_pb.Job, served_part: Served, now_us: int
 ) -> list[types_pb.PriceLine]:
-    """Return the pay lines for the present courier's part, with the pay floor of a job."""
+    """Return the pay lines for the current courier's part, including any top-up to the per-job floor."""
     part = copy_message(extract_courier_part(job))
     lines = prorate(job.pay, part, served_part)
     part.trip_distance_metres = served_part.metres
@@ -340,9 +340,9 @@ def _price_served_part(
 
 
 def _build_remaining_job(state: MarketState, new_job: job_pb.Job, min_pay: int, now_us: int) -> job_pb.Job:
-    """Return the trip from the handover on as a waiting job, paid by the job's tariff and with at least ``min_pay``.
+    """Build a queued job for the trip after the handover, paying the job's tariff but no less than ``min_pay``.
 
-    It keeps a promise only if the client has set the latest arrival, because a late delivery is better than none.
+    The promise is dropped unless the client set a deadline, because a late delivery is better than none.
     """
     rest = extract_courier_part(new_job)
     rest.state = lifecycle.QUEUED

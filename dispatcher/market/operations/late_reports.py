@@ -55,7 +55,7 @@ from gig.v1.snapshot_pb2 import InterruptedJob
 
 @decides(transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT, transparency_pb.INTERVENTION_KIND_REFUSE_REPORT)
 def decide_report(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Accept or refuse all waiting reports of one courier about a job."""
+    """Accept or reject all of a courier's pending reports for a job."""
     job, late_work = _get_waiting_reports(state, request, context)
     if request.kind == transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT:
         accept_reports(state, job, late_work, request, context)
@@ -65,16 +65,16 @@ def decide_report(state: MarketState, request: InterveneRequest, context: Contex
 
 
 def prepare_acceptance(state: MarketState, request: InterveneRequest, context: Context) -> None:
-    """Draft the next step that must precede the acceptance of a courier's late reports."""
+    """Draft the next step, if any, that is required before a courier's late reports can be accepted."""
     prepare_late_work(state, *_get_waiting_reports(state, request, context), request, context)
 
 
 def prepare_late_work(
     state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
 ) -> None:
-    """Draft the next step that must precede a late delivery.
+    """Draft the next step, if any, that is required before a late delivery report can be accepted.
 
-    If the goods are being returned, replace the return by another delivery attempt. Otherwise cancel the open job.
+    If the goods are being returned, replace the return with another delivery attempt. Otherwise, cancel the open job.
     """
     dropoff = get_dropoff(job)
     deliveries = [report for report in late_work.waiting if report.stop == dropoff.stop_id and report.step == COMPLETED]
@@ -93,7 +93,7 @@ def prepare_late_work(
 
 
 def find_first_reporter(state: MarketState, job_id: str) -> str:
-    """Return the courier whose late report about a job has waited longest, or nothing."""
+    """Return the ID of the courier with the oldest pending late report for a job, or an empty string if none."""
     return next((courier_id for reported_id, courier_id in state.incidents.reported_late if reported_id == job_id), "")
 
 
@@ -105,7 +105,7 @@ def _get_waiting_reports(
     if late_work is None or not late_work.waiting:
         raise WrongState("NO_REPORT", f"no report about job {job.job_id!r} waits for a decision", job_id=job.job_id)
 
-    # Attribute a delivery to the latest attempt at its stop. Otherwise its cash would count once for each attempt.
+    # Attribute a delivery to the latest attempt at its stop, or its cash would be counted once per attempt.
     for report in late_work.waiting:
         if report.step == COMPLETED:
             report.stop = find_latest_attempt(job, get_stop(job, report.stop)).stop_id
@@ -115,10 +115,10 @@ def _get_waiting_reports(
 def _end_if_delivered(
     state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
 ) -> None:
-    """Cancel an open job if a waiting report says that it was delivered, so that nobody delivers it again.
+    """Cancel an open job if a pending report shows that it was delivered, so that it is not delivered twice.
 
     Raises:
-        WrongState: The client or the courier has been erased, or the delivery has been taken back.
+        WrongState: The client or the courier has been erased, or the delivery has been reversed.
     """
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(late_work.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
@@ -134,10 +134,10 @@ def _end_if_delivered(
 def accept_reports(
     state: MarketState, job: job_pb.Job, late_work: InterruptedJob, request: InterveneRequest, context: Context
 ) -> None:
-    """Accept the waiting reports: update the record of the job, and post their cash, pay and fare.
+    """Accept the pending reports, update the job and post the resulting cash, pay and fare.
 
-    An operator's correction of the cash or the fare takes precedence over a report, and a report over the desk's
-    completion.
+    An operator's cash or fare correction takes precedence over the courier's report, which in turn takes precedence
+    over a completion recorded by the desk.
     """
     has_ended = job.state in lifecycle.TERMINAL
     new_job, history = get_job_with_history(state, context) if has_ended else (copy_message(job), ())
@@ -169,7 +169,7 @@ def accept_reports(
     acted = context.events[LAST].operator_acted
     acted.work_time.CopyFrom(timestamp(known_end_us(job) if has_ended else context.now_us))
 
-    # List the steps that end a stop last, because the cash of a stop is read from its last report.
+    # Put the reports that end a stop last, because a stop's cash is read from its last report.
     arrivals = [report for report in late_work.waiting if report.step == ARRIVED and report.stop not in old_reports]
     accepted = [*arrivals, *filter(is_about_bill, late_work.waiting), *reports.values()]
     event = context.add(
@@ -189,9 +189,9 @@ def accept_reports(
 def _update_prices(
     state: MarketState, job: job_pb.Job, new_job: job_pb.Job, late_work: InterruptedJob, history: History
 ) -> bool:
-    """Give ``new_job`` the prices that its courier's reports lead to, in place. Return whether it needs a new bill.
+    """Reprice ``new_job`` from its courier's reports, and return whether it needs to be rebilled.
 
-    It needs none if an operator has corrected its fare, or if the courier has completed it at this fare in time.
+    Rebilling is skipped if an operator corrected the fare, or the courier already completed the job at the same fare.
     """
     meter = find_meter(late_work)
     is_own_end = lifecycle.is_completed_by_courier(job)
@@ -205,14 +205,14 @@ def _update_prices(
         return False
 
     end_us = timestamp_us(new_job.end_time)
-    if job.state == lifecycle.COMPLETED:  # the desk has guessed the time, or the courier has reported it before
+    if job.state == lifecycle.COMPLETED:  # the end time was estimated by the desk or already reported by the courier
         end_us = min(timestamp_us(ends[LAST].time), end_us) if ends and not is_own_end else 0
     reprice_ended_job(state, new_job, meter, types_pb.REASON_CODE_METER, end_us)
     return True
 
 
 def _count_expenses_at_door(job: job_pb.Job, history: History) -> None:
-    """Mark the expenses that the courier sent before their report of the last stop as due there, in place."""
+    """Mark expenses that the courier submitted before reporting the last stop as due at that stop."""
     reports_us = (
         timestamp_us(event.time)
         for event in history
@@ -228,7 +228,7 @@ def _count_expenses_at_door(job: job_pb.Job, history: History) -> None:
 def _take_late_cash(
     job: job_pb.Job, reports: dict[int, StopReport], old_reports: dict[int, StopReport], history: History
 ) -> types_pb.Postings:
-    """Replace the cash of the reported stops, in place, and return the postings. A door's cash is booked once."""
+    """Overwrite the cash at the reported stops and return the postings, making sure that none is posted twice."""
     dropoff = get_dropoff(job)
     corrections = iter_interventions(history, transparency_pb.INTERVENTION_KIND_CORRECT_CASH)
     corrected_stops = [get_stop(job, correction.stop_id or dropoff.stop_id) for correction in corrections]
@@ -236,7 +236,7 @@ def _take_late_cash(
 
     postings = types_pb.Postings()
     for stop_id, report in reports.items():
-        # Nothing is due at a return, so any cash there is this door's, from a completion that named no stop.
+        # Nothing is due at a return, so any cash there came from a completion with no stop and belongs to the drop-off.
         if stop_id == dropoff.stop_id and report.step == COMPLETED and report.courier_id == job.courier_id:
             for stop in job.stops:
                 if stop.purpose == RETURN and stop.cash_taken.minor_units:
@@ -248,7 +248,7 @@ def _take_late_cash(
             continue
 
         booked_cash = old_reports[stop_id].cash.minor_units if stop_id in old_reports else 0
-        if history:  # the stop can also have the cash of another courier
+        if history:  # the stop may also include cash collected by another courier
             booked_cash = min(booked_cash, sum_courier_cash(history, report.courier_id))
         if booked_cash or report.cash.minor_units or report.cash.due_minor_units:
             postings.MergeFrom(take_cash(job, report, booked_cash))
@@ -258,9 +258,9 @@ def _take_late_cash(
 def _find_cash_differences(
     state: MarketState, body: events_pb.LostJobCompleted, late_work: InterruptedJob, now_us: int
 ) -> Iterator[StopReport]:
-    """Yield the reported or listed stops whose cash differs from the bill.
+    """Yield a report for each reported or already flagged stop whose cash differs from the bill.
 
-    Also yield a drop-off that the driver has moved without a taximeter amount, because only an operator can price it.
+    Also include a drop-off that the driver moved without entering a taximeter amount, which only an operator can price.
     """
     job = body.job
     reported_ids = {report.stop for report in body.reports}
@@ -271,7 +271,7 @@ def _find_cash_differences(
         ends_here = is_unpriced and stop.stop_id == job.stops[LAST].stop_id
         if ends_here or (differs_from_due(stop.cash_taken) and (is_listed or stop.stop_id in reported_ids)):
             yield StopReport(
-                # The stop's reason is in the words of the job's courier, whose erasure has to find it.
+                # The reason was written by the job's courier, so attribute it to them for erasure to find it.
                 courier_id=job.courier_id if stop.cash_taken.reason else body.courier_id,
                 stop=stop.stop_id,
                 step=FAILED if stop.state == job_pb.STOP_STATE_FAILED else COMPLETED,
@@ -284,10 +284,10 @@ def _find_cash_differences(
 def _build_remaining_postings(
     state: MarketState, job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int, StopReport]
 ) -> types_pb.Postings:
-    """Return the pay up to the last reported stop and the fare up to the last served one, less what is posted or held.
+    """Build the postings for late work that does not complete the job, less any amounts already posted or held.
 
-    This is for work that does not complete the job. An open job charges its client and pays its present courier when
-    it ends.
+    Pay is prorated up to the last reported stop, and the fare up to the last served stop. If the job is still open,
+    its client is not charged and its current courier is not paid until it ends.
     """
     route = get_route(job)
     has_ended = job.state in lifecycle.TERMINAL
@@ -318,7 +318,7 @@ def _build_remaining_postings(
 
 
 def _undo_call_off(job: job_pb.Job, new_reports: dict[int, StopReport]) -> job_pb.Job:
-    """Return a job without its return and with its former fare, if the reports deliver all that was called off."""
+    """Return the job with its return removed and fare restored, if the reports show that everything was delivered."""
     resumed_job = remove_call_off(job)
     route = get_route(resumed_job)
     delivered_ids = {stop_id for stop_id, report in new_reports.items() if report.step == COMPLETED}
@@ -330,7 +330,7 @@ def _undo_call_off(job: job_pb.Job, new_reports: dict[int, StopReport]) -> job_p
 def _end_stops(
     state: MarketState, job: job_pb.Job, late_work: InterruptedJob, new_reports: dict[int, StopReport]
 ) -> None:
-    """Record the reported stops of a job that ended early, in place. The last one completes the job."""
+    """Apply stop reports to a job that ended early. Serving the last stop completes the job."""
     if job.stops[LAST].state == job_pb.STOP_STATE_SERVED:
         return
 

@@ -36,7 +36,7 @@ _CAP_LIMITS_US: dict[Literal["start_time", "end_time"], int] = {
 
 @decides(SetPolicyRequest)
 def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) -> str:
-    """Publish a policy: at once, or announced with the notice that the current policy promises."""
+    """Publish a policy immediately, or announce it for a later date that respects the current notice period."""
     now_us = context.now_us
     if state.policy.version and request.policy.currency_code != state.policy.currency_code:
         raise InvalidField("policy.currency_code", "must stay the same: open a new market for another currency")
@@ -47,7 +47,7 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
     if request.HasField("based_on"):
         _check_nothing_undone(state, request)
 
-    # Version 0 means that the market has no policy yet. Its first policy needs no notice.
+    # Version 0 means that the market has no policy yet. The first policy does not require notice.
     is_urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, request.policy)
     earliest_us = now_us if is_urgent else now_us + duration_us(state.policy.notice_period)
     effective_us = earliest_us
@@ -89,7 +89,7 @@ def _check_nothing_undone(state: MarketState, request: SetPolicyRequest) -> None
 
 
 def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> None:
-    """Raise InvalidField if an emergency cap begins or ends too far in the future."""
+    """Raise InvalidField if an emergency cap starts or ends too far in the future."""
     for index, cap in enumerate(policy.surge.emergency_caps):
         for name, within_us in _CAP_LIMITS_US.items():
             if cap.HasField(name):
@@ -98,7 +98,7 @@ def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> No
 
 
 def _differs_in_emergency_caps_alone(current_policy: policy_pb.Policy, new_policy: policy_pb.Policy) -> bool:
-    """Return whether only emergency caps change. They need no notice."""
+    """Return whether the policies differ only in their emergency caps, which can be changed without notice."""
     comparable = copy_message(new_policy)
     fill_in(comparable)
     comparable.version = current_policy.version
@@ -121,7 +121,7 @@ def enforce(state: MarketState, new_policy: policy_pb.Policy, operator_id: str, 
 
 @decides(SetZonesRequest)
 def set_zones(state: MarketState, request: SetZonesRequest, context: Context) -> str:
-    """Replace all zones. Raises WrongState if the caller's edit is based on an outdated version of the zones."""
+    """Replace all zones. Raise WrongState if the caller's edit is based on an outdated version."""
     if request.based_on not in (0, state.zones_sequence):
         text = "other zones are in force by now: load them, and make your changes again"
         raise WrongState("ZONES_CHANGED", text, version=str(state.zones_sequence))
@@ -132,7 +132,7 @@ def set_zones(state: MarketState, request: SetZonesRequest, context: Context) ->
         raise ZonesInvalid(error.sentences) from error
     check_priced_zones_stay(state, zones)
 
-    # The log keeps the repaired document, so that reading it again gives the same zones.
+    # Log the repaired document so that parsing it again produces the same zones.
     body = events_pb.ZonesSet(
         geojson=zones.document, operator_id=request.operator_id, previous_sequence=state.zones_sequence
     )
@@ -142,9 +142,9 @@ def set_zones(state: MarketState, request: SetZonesRequest, context: Context) ->
 
 @decides(SetBlockRequest)
 def set_block(state: MarketState, request: SetBlockRequest, context: Context) -> str:
-    """Block or unblock a client and a courier. Jobs in progress continue; an open offer and reservations end.
+    """Block or unblock a client-courier pair. Blocking ends their open offer and reservations, but not active jobs.
 
-    If one of the two was erased while blocked, the block is stored under their pseudonym, and is lifted there.
+    If either person was erased while blocked, the block is stored under their pseudonym and can still be lifted.
     """
     blocks = state.standing.blocks_between(request.client_id, request.courier_id)
     if request.blocked == bool(blocks):

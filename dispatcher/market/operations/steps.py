@@ -53,7 +53,7 @@ from gig.v1.snapshot_pb2 import InterruptedJob
 
 @decides(transparency_pb.INTERVENTION_KIND_COMPLETE_JOB, transparency_pb.INTERVENTION_KIND_RECORD_STEP)
 def complete_job(state: MarketState, request: InterveneRequest, context: Context) -> str:
-    """Draft a step as if the courier had reported it. The operator vouches for it, so it needs no code or proof."""
+    """Draft a step as if the courier had reported it. The operator vouches for it, so no code or proof is required."""
     completion = request.completion
     step = request.completion.step or COMPLETED
     job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
@@ -113,10 +113,10 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
 
 
 def prepare_completion(state: MarketState, request: InterveneRequest, context: Context) -> None:
-    """Draft the next step that must precede an operator's record of a step.
+    """Draft the next preparatory step, if any, before an operator records progress on a job.
 
-    If the step counts as a late report and delivers the job, cancel the open job. If the last courier lost the job
-    because their phone was silent, give it back to them, as their own report would.
+    If the progress counts as a late report that delivers the job, cancel the open job. If the last courier was
+    unassigned after losing contact, restore the job to them, just as their own report would.
     """
     completion = request.completion
     job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
@@ -141,7 +141,7 @@ def prepare_completion(state: MarketState, request: InterveneRequest, context: C
 
 
 def _build_progress(request: InterveneRequest) -> courier_pb.Progress:
-    """Return the report that the courier would have made."""
+    """Build the progress report that the courier would have sent."""
     completion = request.completion
     return courier_pb.Progress(
         step=completion.step or COMPLETED,
@@ -159,13 +159,13 @@ def _build_progress(request: InterveneRequest) -> courier_pb.Progress:
 def _add_late_step(
     state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context
 ) -> InterruptedJob | None:
-    """Treat the step as a late report if it ends a stop that the courier no longer holds.
+    """Treat the step as a late report if it ends a stop that is no longer in the courier's plan.
 
     Returns:
-        A copy of the courier's record of the job, with the step among its waiting reports. None for any other step.
+        A copy of the courier's work record with the step added to its pending reports, or None for any other step.
 
     Raises:
-        WrongState: The courier has reported another amount, which takes precedence.
+        WrongState: The courier has reported a different amount, which takes precedence.
     """
     completion = request.completion
     now_us = context.now_us
@@ -195,9 +195,9 @@ def _add_late_step(
 
 
 def _check_not_reported(job: job_pb.Job, work: InterruptedJob, stop_id: int) -> None:
-    """Raise WrongState if the courier's own report has completed a stop of an ended job."""
+    """Raise WrongState if the job has ended and the courier has already reported this stop as completed."""
     is_own_end = lifecycle.is_completed_by_courier(job)
-    # Only late reports name their courier here. The others are derived from the job's stops.
+    # Only late reports have a courier ID here. The others are derived from the job's stops.
     late_steps = [(report.stop, report.step) for report in (*work.recorded, *work.waiting) if report.courier_id]
     is_reported = (is_own_end and job.courier_id == work.courier_id) or (stop_id, COMPLETED) in late_steps
     if is_reported and job.state in lifecycle.TERMINAL:
@@ -206,7 +206,7 @@ def _check_not_reported(job: job_pb.Job, work: InterruptedJob, stop_id: int) -> 
 
 
 def _check_meter(state: MarketState, job: job_pb.Job, completion: Completion, work: InterruptedJob | None) -> None:
-    """Raise a DispatchError unless the step completes a metered ride whose driver has entered no other amount."""
+    """Raise a DispatchError unless the step completes a metered ride that has no conflicting final fare."""
     field = "completion.meter_minor_units"
     ends_job = completion.step in (0, COMPLETED) and completion.stop in (0, job.stops[LAST].stop_id)
     if job.kind != types_pb.JOB_KIND_RIDE or not ends_job:
@@ -226,7 +226,7 @@ def _check_meter(state: MarketState, job: job_pb.Job, completion: Completion, wo
 
 
 def _check_held(job: job_pb.Job, courier_id: str) -> None:
-    """Raise an error that says what to do, unless a courier has accepted the job and has not ended it."""
+    """Raise a DispatchError unless the job is in progress and assigned to ``courier_id``, if one is given."""
     if courier_id not in ("", job.courier_id):
         raise InvalidField("completion.courier_id", "has not held this job, or this step of theirs is recorded already")
     if job.state in lifecycle.HELD:
@@ -241,7 +241,7 @@ def _check_held(job: job_pb.Job, courier_id: str) -> None:
 
 
 def _validate_step_time(state: MarketState, completion: Completion, previous_us: int, now_us: int) -> int:
-    """Return when a step happened, by default now. Raise InvalidField unless it lies after the previous step."""
+    """Return the step's time, defaulting to now. Raise InvalidField if it is before ``previous_us`` or after now."""
     if not completion.HasField("occurred_time"):
         return now_us
 
@@ -255,7 +255,7 @@ def _validate_step_time(state: MarketState, completion: Completion, previous_us:
 
 
 def _pick_up(job: job_pb.Job, at_us: int, drafts: Drafts) -> job_pb.Job:
-    """Draft a pickup that nobody has reported, at an estimated time. Return the job as it is afterwards."""
+    """Draft an unreported pickup at an estimated time, and return an updated copy of the job."""
     event = drafts.add(job_picked_up=events_pb.JobPickedUp(job_id=job.job_id, courier_id=job.courier_id))
     _mark_as_recorded(event, at_us)
 
@@ -265,7 +265,7 @@ def _pick_up(job: job_pb.Job, at_us: int, drafts: Drafts) -> job_pb.Job:
 
 
 def _mark_as_recorded(event: events_pb.Event, at_us: int) -> None:
-    """Write into the event of a step that an operator has recorded it, and when it happened."""
+    """Mark a step's event as recorded by an operator, and set the time at which the step happened."""
     kind = event.WhichOneof("body")
     if kind not in STEPS:
         return

@@ -27,11 +27,11 @@ from gig.v1.operations_service_pb2 import SettleAccountRequest
 
 
 def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:
-    """Mark the postings of a decision that go on account.
+    """Mark which of a decision's postings go on account, meaning that they remain outstanding until settled.
 
-    Every decision with postings passes through here, with the state before its events.
+    Every decision with postings goes through this function. ``state`` is the state before its events are applied.
     """
-    paid_in_cash = set()  # a ride becomes a cash job with the decision that reports its cash
+    paid_in_cash = set()  # a ride can become a cash job in the same decision that reports its cash
     for event in events:
         kind = event.WhichOneof("body")
         if kind not in WITH_POSTINGS:
@@ -48,7 +48,7 @@ def book(state: MarketState, events: Sequence[events_pb.Event]) -> None:
 
 
 def _find_job(state: MarketState, job_id: str, events: Sequence[events_pb.Event]) -> job_pb.Job | None:
-    """Return a job from memory, or from the event that holds it because it has ended long ago."""
+    """Return a job from memory or, if it has been evicted, from the event that contains it."""
     if not job_id or job_id in state.jobs:
         return state.jobs.get(job_id)
 
@@ -60,11 +60,11 @@ def _find_job(state: MarketState, job_id: str, events: Sequence[events_pb.Event]
 
 
 def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_pb.Postings) -> bool:
-    """Return whether postings stay open until an operator settles them.
+    """Return whether postings remain outstanding until an operator settles them.
 
-    The client of a cash job cannot be charged at once, so nobody is paid at once for it, except by an adjustment. Other
-    jobs keep the terms of the policy that priced them until they end. All other money follows the present policy,
-    except gross wages: payroll pays them after its deductions.
+    The client of a cash job cannot be charged immediately, so its postings go on account, except for adjustments.
+    Other jobs follow the policy that priced them until they end. Everything else follows the current policy, except
+    for gross wages, which are paid through payroll after deductions.
     """
     if postings.legs[0].line == WAGES:
         return False
@@ -77,7 +77,7 @@ def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_p
 
 # --- Payments, write-offs, netting and reversals
 
-# By a request's ``release`` and ``net``: the kind of intervention, and the kind of its lines.
+# Maps a request's ``(release, net)`` flags to the intervention kind and the ledger line kind.
 _KINDS = {
     (False, False): (transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT, accounts.SETTLEMENT),
     (True, False): (transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT, accounts.WRITE_OFF),
@@ -87,7 +87,7 @@ _KINDS = {
 
 @decides(SettleAccountRequest)
 def settle_account(state: MarketState, request: SettleAccountRequest, context: Context) -> str:
-    """Record a payment, a write-off or a netting in one account. Return the id of the decision."""
+    """Record a payment, write-off or netting on an account, and return the decision ID."""
     balances = accounts.get_account_balances(state.payments.balances, request.person_id)
     if not balances:
         raise WrongState("NOTHING_TO_SETTLE", f"{request.person_id!r} has no open account", person_id=request.person_id)
@@ -96,7 +96,7 @@ def settle_account(state: MarketState, request: SettleAccountRequest, context: C
 
 @decides(commands.SettleMonth)
 def settle_month(state: MarketState, request: commands.SettleMonth, context: Context) -> str:
-    """Settle the periods that an operator has seen, except those that are settled already."""
+    """Settle a month's balances as the operator last saw them, skipping any that have since been settled."""
     call = request.asked
     open_periods = dict(request.open_periods)
     month = resolve_month(call.month, state.time_zone, context.now_us)
@@ -156,14 +156,14 @@ def _record_entry(
     amount_field: str,
     month: months_pb.SettledMonth | None = None,
 ) -> str:
-    """Draft a payment, write-off or netting, and return the id of the decision.
+    """Draft a payment, write-off or netting, and return the decision ID.
 
     Args:
-        state: The market's state.
-        drafts: Receives the event.
+        state: The market state.
+        drafts: Collects the drafted event.
         entry: The entry to record.
         balances: The person's open balances, which must cover the entry.
-        amount_field: The field to name in the error if the amount is too high.
+        amount_field: The field to report in the error if the amount is too high.
         month: The month that the entry settles, if any.
     """
     if entry.release and entry.net:
@@ -210,7 +210,7 @@ def _record_entry(
 
 
 def _get_direction(balance: int) -> types_pb.PaymentDirection.ValueType:
-    """Return who has to pay a balance."""
+    """Return the direction of the payment that would settle a balance."""
     return accounts.PLATFORM_PAYS if balance > 0 else accounts.PERSON_PAYS
 
 
@@ -221,7 +221,7 @@ def _check_amount(
     amount_field: str,
     currency: str,
 ) -> None:
-    """Raise InvalidField if nothing is open for an entry, or if it exceeds ``max_amount``, in minor units."""
+    """Raise InvalidField if there is nothing to settle or the entry exceeds ``max_amount``, in minor units."""
     if max_amount <= 0:
         if not balances[entry.account]:
             field = "account"
@@ -236,7 +236,7 @@ def _check_amount(
 
 
 def _format_open_accounts(balances: Counter[types_pb.Account.ValueType], currency: str) -> str:
-    """List open accounts for an error, with the values of the requests that settle them."""
+    """Format the open accounts for an error message, with the request values needed to settle each one."""
     descriptions = []
     for account, balance in balances.items():
         direction = types_pb.PaymentDirection.Name(_get_direction(balance))
@@ -249,7 +249,7 @@ def _format_open_accounts(balances: Counter[types_pb.Account.ValueType], currenc
 
 @decides(commands.ReverseEntry)
 def reverse_entry(state: MarketState, request: commands.ReverseEntry, context: Context) -> str:
-    """Record the opposite of a payment, write-off or netting, in the month of that entry."""
+    """Reverse a payment, write-off or netting by posting an opposite entry to the same month."""
     call = request.asked
     entry = request.entry
     if entry is None:

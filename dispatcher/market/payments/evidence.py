@@ -27,31 +27,31 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from matching.loads import has_room
 
-# A position within this many metres of a stop is at the stop, unless the policy has its own plausibility bounds.
+# A GPS fix within this many metres of a stop counts as being there, unless the policy sets its own plausibility limits.
 AT_STOP_M = 500.0
-# Positions cannot show that a courier has driven a shorter leg than this, in metres.
+# The shortest leg that GPS fixes can verify, in metres.
 MIN_LEG_M = 300.0
-# A courier without a position counts as this many metres from a stop: farther than any trip.
+# The assumed distance to a stop when there is no GPS fix, in metres. It is longer than any trip.
 UNKNOWN_M = 2e7
-# A leg is complete if less than this share of it, and less than AT_STOP_M, remains.
+# A leg counts as complete once the remaining distance is within both this fraction of its length and AT_STOP_M.
 LEG_TOLERANCE = 0.25
-# An ordinary job takes up to SLOW_FACTOR times its expected duration, plus SLOW_US.
+# A job's duration is plausible up to SLOW_FACTOR times the expected duration, plus SLOW_US.
 SLOW_FACTOR = 2
 SLOW_US = 3600 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """The ``share`` of a job's work that the evidence supports, from 0 to 1, and the ``facts`` that lower it."""
+    """The ``share`` of a job's work that the evidence supports, from 0 to 1, and the ``facts`` that reduce it."""
 
     share: float
     facts: tuple[transparency_pb.ImplausibleFact, ...] = ()
 
 
 class JobTrail:
-    """The positions of a job's courier during this shift, compared with the job's stops.
+    """A courier's GPS trail for the current shift, checked against a job's stops.
 
-    A stop is an index in the job's route. Times are market time in microseconds.
+    Stops are identified by their index in the job's route. Times are market time in microseconds.
     """
 
     def __init__(self, state: MarketState, job: job_pb.Job, odometer: Odometer, now_us: int) -> None:
@@ -67,25 +67,25 @@ class JobTrail:
         self._picked_up_us = timestamp_us(job.stops[FIRST].end_time)
         self._last_stop = len(self._points) - 1
 
-        # A job that was picked up before the market kept evidence begins at its first stop.
+        # If no evidence has been recorded for the job, start from its first stop.
         self.record = copy_message(
             state.payments.evidence.get(job.job_id) or events_pb.JobEvidence(time=timestamp(self._picked_up_us))
         )
 
     def leave(self, stop: int, at_us: int) -> None:
-        """Add to the record that the courier has left a stop at ``at_us``."""
+        """Record that the courier left a stop at ``at_us``."""
         record = self.record
         from_us = max(at_us - TRAIL_GAP_US, timestamp_us(self.job.assign_time))
         times_us, metres = self._measure_distances(stop, from_us)
 
         record.driven_metres = self._driven_m(stop)
-        # Without a position, the next leg counts only from the first position that follows.
+        # If there is no fix, the next leg is only measured from the first fix that follows.
         record.off_metres = metres[times_us <= at_us + TRAIL_GAP_US].min(initial=UNKNOWN_M)
         record.stop = stop
         record.time.CopyFrom(timestamp(at_us))
 
     def vouch(self, stop: int, at_us: int) -> None:
-        """Record all legs up to a stop as driven, because an operator confirms that the courier has left it."""
+        """Record all legs up to a stop as driven, because an operator has confirmed that the courier left it."""
         record = self.record
         record.driven_metres = self._legs_m(stop)
         record.stop = stop
@@ -93,13 +93,13 @@ class JobTrail:
         record.time.CopyFrom(timestamp(at_us))
 
     def absent_us(self, stop: int, from_us: int, until_us: int) -> int:
-        """Return how long the courier was away from a stop between two times. Without positions, it is all the time."""
+        """Return how long the courier was away from a stop in an interval, or the whole interval if there is no fix."""
         times_us, metres = self._measure_distances(stop, from_us)
         if not times_us.size:
             return until_us - from_us
 
         is_away = metres > self._at_stop_m
-        # Each position holds until the next one, and the first one also for the time before it.
+        # Each fix applies until the next one. The first fix also covers the time before it.
         begins = np.r_[from_us, times_us[1:]]
         ends = np.r_[times_us[1:] - np.where(is_away[1:], 0, TRAIL_GAP_US), until_us]
         lengths = np.minimum(ends, until_us) - np.maximum(begins, from_us)
@@ -115,19 +115,19 @@ class JobTrail:
         return Finding(drive.share * time.share, drive.facts + time.facts)
 
     def has_reached_last_stop(self) -> bool:
-        """Return whether positions show the whole trip. They cannot show a very short one."""
+        """Return whether GPS confirms that the whole trip was driven. Very short trips cannot be confirmed."""
         trip_m = self._legs_m(self._last_stop)
         return trip_m > 0 and trip_m - self._driven_m(self._last_stop) < 1
 
     def is_next_door(self) -> bool:
-        """Return whether the trip is too short to verify, the courier was at the stop, and the time was ordinary."""
+        """Return whether the trip is too short to verify, but the courier was at the stop and the time is plausible."""
         is_short = self.job.trip_distance_metres <= 2 * MIN_LEG_M and not self._legs_m(self._last_stop)
         return (
             is_short and self.record.off_metres <= self._at_stop_m and self._assess_time(is_abandoned=False).share == 1
         )
 
     def served_share(self) -> float:
-        """Return the driven share of the route to the last stop that the courier has reached, by their reports."""
+        """Return the GPS-verified share of the route up to the last stop that the courier reported reaching."""
         last_served = FIRST
         for index, stop in enumerate(get_route(self.job)):
             if was_reached(stop):
@@ -139,7 +139,7 @@ class JobTrail:
         return min(self._driven_m(self._last_stop) / served_m, 1.0)
 
     def _assess_drive(self) -> Finding:
-        """Check that the courier has driven the trip. Without a trip that positions can show, any movement counts."""
+        """Check that the courier drove the trip. If there is no verifiable trip, any movement is enough."""
         trip_m = self._legs_m(self._last_stop) if self._picked_up_us else 0
         if not trip_m and not self._odometer.has_moved(self.job):
             return Finding(0.0, (transparency_pb.ImplausibleFact(check=transparency_pb.PLAUSIBILITY_CHECK_ODOMETER),))
@@ -155,7 +155,7 @@ class JobTrail:
         return Finding(1 - remaining_m / trip_m, (fact,))
 
     def _assess_time(self, *, is_abandoned: bool) -> Finding:
-        """Check that the job did not take hours more than expected."""
+        """Check that the job did not take far longer than expected."""
         job = extract_courier_part(self.job)
         courier = self._state.couriers[self.job.courier_id]
         assigned_us = timestamp_us(job.assign_time)
@@ -164,7 +164,7 @@ class JobTrail:
         # Count all time since the courier's last job ended. Otherwise a short job could validate a long parallel one.
         engaged_us = max(spent_us, self._state.clocks[job.courier_id].unchecked_until(courier.state, self._now_us))
 
-        # A slow vehicle and its routes add time. A stated speed does not, or couriers could choose their own limit.
+        # Allow for a slow vehicle type and its routes, but ignore self-reported speed, or couriers could set the limit.
         vehicle = courier_pb.CourierProfile(vehicle_type=courier.profile.vehicle_type)
         vehicle_pace = self._state.vehicles.pace(vehicle, assigned_us)
         driving_us = sum(courier_legs_us(self._state, job, job.courier_id, assigned_us, vehicle_pace))
@@ -176,7 +176,7 @@ class JobTrail:
             expected_us -= duration_us(job.stop_duration)
 
         ordinary_us = SLOW_FACTOR * expected_us + SLOW_US
-        if self._state.job_rules.period_counts:  # floors of pay periods pay by time, so exclude gaps in the positions
+        if self._state.job_rules.period_counts:  # pay-period floors are time-based, so exclude gaps in the GPS trail
             ordinary_us = min(ordinary_us, engaged_us - self._odometer.unshown_us(assigned_us, self._now_us))
 
         if engaged_us > ordinary_us:
@@ -190,12 +190,12 @@ class JobTrail:
         return sum(self._leg_m(start, end) for start, end in pairwise(self._points[: last_stop + 1]))
 
     def _leg_m(self, start: Point, end: Point) -> float:
-        """Return the straight length of a leg, or 0 if it is too short for positions to show."""
+        """Return a leg's straight-line length, or 0 if it is too short to verify by GPS."""
         metres = float(self._reach.metres(np.array(start[0]), np.array(start[1]), np.array(end[0]), np.array(end[1])))
         return metres if metres >= MIN_LEG_M else 0.0
 
     def _driven_m(self, last_stop: int) -> float:
-        """Return how much of the straight legs up to stop ``last_stop`` the courier has driven."""
+        """Return the verified distance driven up to ``last_stop``, measured along straight-line legs."""
         record = self.record
         driven_m = record.driven_metres
         from_us = timestamp_us(record.time)
@@ -205,7 +205,7 @@ class JobTrail:
             leg_m = self._leg_m(self._points[stop - 1], self._points[stop])
             times_us, metres = self._measure_distances(stop, from_us)
             is_later = times_us > from_us
-            # The courier was at least this far from the stop when the leg began.
+            # The courier was at least this far from the stop at the start of the leg.
             times_us = np.r_[from_us, times_us[is_later]]
             metres = np.r_[max(leg_m - off_m, 0.0), metres[is_later]]
 
@@ -232,7 +232,7 @@ class JobTrail:
         return driven_m
 
     def _onward_m(self, times_us: Ints, metres: Floats, index: int) -> float:
-        """Return how far a courier who keeps their speed gets after a position, before the next one is due."""
+        """Extrapolate how far the courier travels at constant speed between a fix and the time the next one is due."""
         next_us = times_us.item(index + 1) if index + 1 < times_us.size else self._now_us
         gap_us = min(max(next_us - times_us.item(index), 0), TRAIL_GAP_US)
 
@@ -241,14 +241,14 @@ class JobTrail:
         return min(max(speed_mps, 0.0), self._reach.fastest_mps) * gap_us / SECOND
 
     def _approach_m(self, times_us: Ints, metres: Floats, max_m: float) -> float:
-        """Return by how many metres the courier has come nearer to a stop.
+        """Return how many metres closer the courier got to a stop.
 
-        Jumps that are too fast for a vehicle do not count. Neither does jitter, nor driving the same stretch again.
+        Implausibly fast jumps, GPS jitter and repeated stretches are not counted.
 
         Args:
-            times_us: The times of the positions, shape (n,).
-            metres: The distance to the stop at each of these times, shape (n,).
-            max_m: The approach counts from at most this far away.
+            times_us: The time of each fix, shape (n,).
+            metres: The distance to the stop at each fix, shape (n,).
+            max_m: The maximum distance from the stop at which progress counts.
         """
         is_driven = np.abs(np.diff(metres)) <= self._reach.fastest_mps * np.diff(times_us) / SECOND
         progress = np.r_[0.0, np.cumsum(-np.diff(metres.clip(max=max_m)) * is_driven)]
@@ -256,7 +256,7 @@ class JobTrail:
         return approach_m if approach_m >= JITTER_M else 0.0
 
     def _measure_distances(self, stop: int, from_us: int) -> tuple[Ints, Floats]:
-        """Return times and metres to a stop, shape (n,), of the last position before ``from_us`` and all later ones."""
+        """Return each fix's time and distance to a stop, shape (n,), from the last fix before ``from_us`` onwards."""
         sightings = self._odometer.sightings
         first = max(int(np.searchsorted(sightings.times_us, from_us, "right")) - 1, 0)
         latitude, longitude = map(np.array, self._points[stop])
@@ -265,7 +265,7 @@ class JobTrail:
 
 
 def _find_arrival(metres: Floats, at_stop_m: float) -> int:
-    """Return the index of the nearest position of the first visit to a stop, or of all if there is no visit."""
+    """Return the index of the closest fix during the first visit to a stop, or overall if it was never visited."""
     is_there = metres <= at_stop_m
     has_arrived = np.logical_or.accumulate(is_there)
     has_left = np.logical_or.accumulate(has_arrived & ~is_there)
@@ -276,9 +276,9 @@ def _find_arrival(metres: Floats, at_stop_m: float) -> int:
 
 
 def count_time_away(state: MarketState, now_us: int) -> None:
-    """Count the time since the last call for the couriers who are away now. Call it every few seconds.
+    """Add the time since the last call to the away time of each courier who is away. Call this every few seconds.
 
-    After a restart, the first call counts the whole shift by the courier's position on the log.
+    After a restart, the first call classifies the whole shift so far using the courier's last logged position.
     """
     phones = state.phones
     columns = state.columns
@@ -296,7 +296,7 @@ def count_time_away(state: MarketState, now_us: int) -> None:
 
 
 def time_away_us(state: MarketState, number: int, now_us: int) -> int:
-    """Return for how many microseconds of this shift a courier could get no work, or had lost contact."""
+    """Return how long a courier has been out of contact or unable to receive work this shift, in microseconds."""
     assert state.phones is not None, "only a market with phones needs evidence"
     is_out = _cannot_get_work(state, np.array([number])).item()
     return _away_us(state, state.phones, number, now_us, is_out=is_out)
@@ -315,9 +315,9 @@ def _away_us(state: MarketState, phones: Phones, number: int, now_us: int, *, is
 
 
 def _cannot_get_work(state: MarketState, numbers: Ints) -> Bools:
-    """Return which couriers are outside the service area, or have no capacity for any job, shape (n,).
+    """Return a mask, shape (n,), of the couriers who are outside the service area or have no capacity for any job.
 
-    Without a service area in the zones, the market serves the surroundings of all jobs that it has had.
+    If the zones do not define a service area, it is taken to be the area around all of the market's past jobs.
     """
     assert state.phones is not None, "only a market with phones needs evidence"
     columns = state.columns

@@ -20,14 +20,14 @@ from gig.v1 import types_pb2 as types_pb
 
 @dataclass(slots=True)
 class Hold:
-    """Money that waits for a human.
+    """Money withheld pending human review.
 
     Attributes:
-        courier_id: The courier.
-        job: The job, or None for the floor of a shift or pay period.
-        pay: The lines that the courier does not get yet.
-        charges: The lines that the job's client does not pay yet.
-        facts: The reasons.
+        courier_id: The courier whose work is under review.
+        job: The job, or None if the hold is on a shift or pay-period floor.
+        pay: The price lines withheld from the courier.
+        charges: The price lines not yet charged to the client.
+        facts: The implausible facts that caused the hold.
     """
 
     courier_id: str
@@ -38,7 +38,7 @@ class Hold:
 
 
 def draft_hold(state: MarketState, hold: Hold, postings: types_pb.Postings, now_us: int, drafts: Drafts) -> None:
-    """Reverse the held lines in ``postings``, in place, and draft a flag with a review of its own."""
+    """Add reversals of the held lines to ``postings``, then draft a flag and open a separate review for it."""
     currency = state.policy.currency_code
     job = hold.job or job_pb.Job()
     held_pay = types_pb.Money(minor_units=sum(line.minor_units for line in hold.pay), currency_code=currency)
@@ -57,9 +57,9 @@ def draft_hold(state: MarketState, hold: Hold, postings: types_pb.Postings, now_
 
 
 def drop_superseded_lines(review: transparency_pb.Review, job: job_pb.Job) -> None:
-    """Remove the held lines that a corrected bill of the job has replaced, in place.
+    """Remove a review's held lines if they have been superseded by a corrected bill.
 
-    Expenses are not part of a bill, unless the delivery is taken back. Neither is the pay of an earlier courier.
+    Expenses are kept unless the delivery was reversed. A previous courier's pay is always kept.
     """
     if review.decision_id not in job.superseded_hold_ids:
         return
@@ -73,7 +73,7 @@ def drop_superseded_lines(review: transparency_pb.Review, job: job_pb.Job) -> No
 
 
 def fill_release(state: MarketState, event: events_pb.Event, past: commands.PastJob | None) -> None:
-    """Release or refuse the held money of a decided review, in the postings and the job of its event."""
+    """Release or forfeit a decided review's held money by updating the event's postings and job."""
     body = event.review_decided
     review = body.review
     postings = types_pb.Postings()
@@ -81,7 +81,7 @@ def fill_release(state: MarketState, event: events_pb.Event, past: commands.Past
         body.job.CopyFrom(get_job_or_past(state, review.job_id, past))
         body.job.sequence = event.sequence
         drop_superseded_lines(review, body.job)
-    if body.job.HasField("replaced_by"):  # taking back the delivery has reversed the hold too
+    if body.job.HasField("replaced_by"):  # reversing the delivery also reversed the hold
         return
 
     if review.outcome == transparency_pb.REVIEW_OUTCOME_OVERTURNED:
@@ -97,7 +97,7 @@ def fill_release(state: MarketState, event: events_pb.Event, past: commands.Past
     amount = sum(line.minor_units for line in review.held_pay)
     journal.add_to_totals(totals, postings)
 
-    # A contest is about money that was refused before.
+    # A contest concerns money that was already denied, so it is no longer counted as held.
     if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
         refused_change = -min(amount, totals.refused_minor_units) if postings.legs else 0
     else:

@@ -39,31 +39,31 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 
-# Less movement than this, in metres, can be the jitter of a phone that lies still.
+# Movement of less than this many metres could be GPS jitter from a stationary phone.
 JITTER_M = 200
-# The trail keeps a position about this often. A newer position can still be replaced.
+# The approximate interval between the fixes kept in the trail. More recent fixes may still be replaced.
 TRAIL_GAP_US = 150 * SECOND
-# A position shows the time until the next one, up to this long.
+# Each fix accounts for the time until the next one, up to this limit.
 MAX_GAP_US = 600 * SECOND
-# A reading advances this often while the phone lies still, because the trail forgets old positions.
+# How often the reading advances while the phone is stationary. It has to advance because the trail drops old fixes.
 STILL_US = 1800 * SECOND
-# The road between two positions counts up to this many times their straight distance.
+# The road distance between two fixes is capped at this multiple of the straight-line distance.
 MAX_CIRCUITY = 1.5
-# Positions cut corners and have gaps, so an amount counts as earned if it is at most this share too high.
+# GPS trails cut corners and have gaps, so pay may exceed the verified amount by up to this fraction.
 PAY_MARGIN = 0.2
-# The highest speed of a courier.
+# The maximum plausible speed for a courier.
 MAX_SPEED_MPS = 40.0
-# The largest error of a position.
+# The maximum expected error in a GPS fix.
 POSITION_ERROR_M = 300
 
 
 def build_reach(policy: policy_pb.Policy) -> Reach:
-    """Return how far a courier can get in a time."""
+    """Build the model of how far a courier can plausibly travel in a given time."""
     return Reach(MAX_SPEED_MPS, POSITION_ERROR_M, policy.travel.HasField("planar"))
 
 
 def get_trail(state: MarketState, courier_id: str, since_us: int = 0) -> Sightings:
-    """Return the recent positions of a courier's phone without outliers; none in a market without phones."""
+    """Return a courier's recent GPS fixes with outliers removed. The trail is empty in a market without phones."""
     if state.phones is None:
         return Sightings.none()
     return remove_outliers(state.phones.trail(courier_id).since(since_us), build_reach(state.policy))
@@ -72,7 +72,7 @@ def get_trail(state: MarketState, courier_id: str, since_us: int = 0) -> Sightin
 def find_nearest_position(
     state: MarketState, courier_id: str, goal: Point, since_us: int, newest: PositionUpdate
 ) -> Point:
-    """Return the position at which a courier's phone was nearest to ``goal``, from ``since_us`` to the newest one."""
+    """Return the courier's closest position to ``goal`` among ``newest`` and the fixes since ``since_us``."""
     trail = get_trail(state, courier_id, since_us)
     latitudes = np.r_[newest.latitude, trail.latitudes]
     longitudes = np.r_[newest.longitude, trail.longitudes]
@@ -81,7 +81,7 @@ def find_nearest_position(
 
 
 class OdometerTotals(NamedTuple):
-    """The distance and the time that positions show up to a market time."""
+    """The GPS-verified distance and time accumulated up to market time ``until_us``."""
 
     metres: int
     seconds: int
@@ -89,12 +89,12 @@ class OdometerTotals(NamedTuple):
 
 
 class Odometer:
-    """The odometer of a courier during one decision.
+    """A courier's odometer, valid for the duration of one decision.
 
     Attributes:
-        sightings: The positions of this shift.
-        total: All that positions have ever shown.
-        reading: The reading for the log.
+        sightings: The GPS fixes for the current shift.
+        total: The courier's lifetime verified distance and time.
+        reading: The reading to write to the event log.
     """
 
     def __init__(self, state: MarketState, courier_id: str, now_us: int) -> None:
@@ -107,12 +107,12 @@ class Odometer:
         assign_times_us = (timestamp_us(state.jobs[job_id].assign_time) for job_id in courier.job_ids)
         self._began_us = min(assign_times_us, default=now_us)
 
-        # A job that has come back after a silence is older than the shift.
+        # A job that was restored after lost contact can predate the current shift.
         since_us = min(timestamp_us(courier.online_time), self._began_us)
         self.sightings = get_trail(state, courier_id, since_us // 1000 * 1000)  # rounded down to a millisecond
         self._sent_us = self.sightings.times_us
 
-        # A restart loses the trail, so begin with the position on the log if that is older.
+        # The trail is lost on restart, so start from the last logged position if that is older.
         sightings = self.sightings
         logged_us = state.columns.position_us.item(number)
         if logged_us < sightings.times_us.min(initial=now_us):
@@ -128,7 +128,7 @@ class Odometer:
             set_time(reading.time, until_us)
         self.reading = reading
 
-        # Distance and time without a job earn nothing.
+        # Distance and time covered without a job do not count towards pay.
         metres, seconds = self._compute_unused(self._began_us)
         reading.used_metres = self.total.metres - metres
         reading.used_seconds = self.total.seconds - seconds
@@ -138,7 +138,7 @@ class Odometer:
         return self._measure_since(timestamp_us(job.assign_time)).metres > 0
 
     def unshown_us(self, from_us: int, until_us: int) -> int:
-        """Return how much of an interval lies in long gaps between positions. Time before the trail is not a gap."""
+        """Return how much of an interval falls in long gaps between fixes, ignoring time before the first fix."""
         total_us = 0
         for at_us, next_us in pairwise([*self._sent_us.tolist(), until_us]):
             gap_start_us = max(at_us + MAX_GAP_US, from_us)
@@ -147,10 +147,10 @@ class Odometer:
         return total_us
 
     def draw(self, job: job_pb.Job, amount: int) -> int:
-        """Use up as much distance and time as justify paying ``amount`` for a job.
+        """Consume enough unused distance and time to justify paying ``amount`` for a job.
 
         Returns:
-            The part of the amount that the unused distance and time justify, in minor units.
+            The portion of ``amount`` that is justified, in minor units.
         """
         metres, seconds = self._compute_unused(timestamp_us(job.assign_time))
 
@@ -164,12 +164,12 @@ class Odometer:
         earnings = compute_earnings(needed_share)
         if amount <= (1 + PAY_MARGIN) * earnings:
             return amount
-        return earnings if metres >= JITTER_M else 0  # the rest of another job's drive earns no part of a base
+        return earnings if metres >= JITTER_M else 0  # another job's leftover distance doesn't earn any base pay
 
     def _compute_unused(self, since_us: int) -> tuple[int, int]:
-        """Return the metres and seconds that no job has used, and at most those since a time.
+        """Return the metres and seconds not yet used by any job, capped at those accumulated since ``since_us``.
 
-        A restart or a new shift loses the newest positions, so more can be used than the total. The result is then 0.
+        The latest fixes are lost on a restart or a new shift, so usage can exceed the total. The result is then 0.
         """
         recent = self._measure_since(since_us)
         total = self.total
@@ -180,7 +180,7 @@ class Odometer:
         )
 
     def _measure_since(self, since_us: int) -> OdometerTotals:
-        """Return what positions show since a time, or the total if the trail begins later."""
+        """Return the verified distance and time since ``since_us``, or the overall total if the trail starts later."""
         earlier_us = self.sightings.times_us[self.sightings.times_us <= since_us]
         if not earlier_us.size:
             return self.total
@@ -189,10 +189,10 @@ class Odometer:
         return totals._replace(seconds=min(totals.seconds, (self._now_us - since_us) // SECOND))
 
     def _accumulate(self, sightings: Sightings, metres: int = 0, seconds: int = 0) -> Iterator[OdometerTotals]:
-        """Yield the running totals at each checkpoint, and then up to now.
+        """Yield the running totals at each checkpoint, followed by the current totals.
 
-        A checkpoint is a position that is JITTER_M or STILL_US from the last checkpoint. Before the first job, each
-        position is one. A jump that is too fast for a vehicle adds no distance.
+        A checkpoint is a fix at least JITTER_M or STILL_US from the previous checkpoint. Before the first job, every
+        fix is a checkpoint. Implausibly fast jumps do not add any distance.
         """
         times_us = sightings.times_us.tolist()
         latitudes = sightings.latitudes
@@ -217,9 +217,9 @@ class Odometer:
 
 
 def _compute_worth(state: MarketState, job: job_pb.Job, metres: int, seconds: int) -> int:
-    """Return what the tariff of a job or its floors pay for a distance and a time, in minor units.
+    """Return the pay for a distance and time under a job's tariff or floors, whichever is higher, in minor units.
 
-    The amount grows from 0 over the first JITTER_M, or each further job would earn a base amount for the same metres.
+    The amount ramps up from 0 over the first JITTER_M, or each extra job would earn base pay for the same distance.
     """
     policy = state.policies_since(job.policy_version)[0]
     tariff = state.pay_tariff(job) or policy_pb.Tariff()
@@ -228,7 +228,7 @@ def _compute_worth(state: MarketState, job: job_pb.Job, metres: int, seconds: in
         rates = to_flat_rates(rates)
     rates = replace(rates, per_minute=max(rates.per_minute, tariff.waiting_per_minute))
 
-    # A tariff pays the planned time of a distance, also to a faster courier.
+    # The tariff pays for the planned time over a distance, even if the courier is faster.
     trip_m = max(job.trip_distance_metres, metres, 1)
     planned_s = sum(leg.seconds for leg in get_priced_legs(job)) * metres // trip_m
     extra_stops = min(len(get_route(job)) - 2, metres // JITTER_M)
@@ -237,7 +237,7 @@ def _compute_worth(state: MarketState, job: job_pb.Job, metres: int, seconds: in
     fixed_pay = sum(line.minor_units for line in job.pay.lines if line.kind in (ZONE, URGENT))
     by_tariff += fixed_pay * metres // trip_m
 
-    # Positions cannot verify the load that a client states, so the pay for it at most doubles what the trip earns.
+    # GPS cannot verify the load that a client declares, so load surcharges can at most double the trip's earnings.
     load_pay = sum(line.minor_units for line in job.pay.lines if line.kind in (PARCELS, WEIGHT))
     by_tariff += min(load_pay * metres // trip_m, by_tariff)
 

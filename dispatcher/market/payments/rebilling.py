@@ -1,6 +1,6 @@
 """Recalculate the bill for a finished job and post the difference to the ledger.
 
-A command handler first drafts the intervention, then drafts the updated job record, and finally calls ``rebill``.
+Command handlers call ``rebill`` after drafting the intervention and updating the job.
 Amounts are in minor units.
 """
 
@@ -27,19 +27,19 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 
-# The events of a job, newest first.
+# A job's events, newest first.
 History = Sequence[events_pb.Event]
 
-# These events post a fee or a compensation for an earlier booking of the job, which is not part of its bill.
+# These events post a fee or compensation for an earlier assignment or reservation, which is not part of the job's bill.
 _EARLIER_BOOKINGS = ("job_released", "reservation_ended")
 
 
 def get_job_with_history(state: MarketState, context: Context) -> tuple[job_pb.Job, History]:
-    """Return a copy of the job that a command is about, and its events.
+    """Return a copy of the job that a command targets, along with its event history.
 
     Raises:
-        NotInMemory: The command needs the events from the SQL projections.
-        WrongState: The job has changed since they were read.
+        NotInMemory: The events must first be loaded from the SQL projections.
+        WrongState: The job has changed since its events were loaded.
     """
     job_id = context.item_id
     if context.past is None or not context.past.events:
@@ -54,23 +54,23 @@ def get_job_with_history(state: MarketState, context: Context) -> tuple[job_pb.J
 def iter_interventions(
     history: History, kind: transparency_pb.InterventionKind.ValueType
 ) -> Iterator[transparency_pb.Intervention]:
-    """Yield a job's interventions of one kind, newest first."""
+    """Yield a job's interventions of the given kind, newest first."""
     for event in history:
         if event.operator_acted.intervention.kind == kind:
             yield event.operator_acted.intervention
 
 
 def rebill(state: MarketState, job: job_pb.Job, history: History, *, only_cash: bool = False) -> types_pb.Postings:
-    """Return the postings that bring the ledger in line with an ended job's record, and update its totals in place.
+    """Return the postings that reconcile the ledger with a finished job, and update the job's totals.
 
-    The bill of a completed job is its fare and its pay. A delivery that is taken back has an empty bill. A new bill
-    supersedes the job's holds, and a lower fare reduces its refunds.
+    A completed job's bill consists of its fare and pay, while a reversed delivery has an empty bill. A new bill
+    supersedes the job's holds, and a lower fare is offset against any refunds.
 
     Args:
-        state: The market, before the decision.
-        job: The updated record.
-        history: The job's events, newest first, including those that this decision has drafted.
-        only_cash: Post only what follows from a ride's cash, and leave holds as they are.
+        state: The market state before the decision.
+        job: The updated job.
+        history: The job's events, newest first, including those drafted by this decision.
+        only_cash: Post only the changes that result from a ride's cash, and leave holds untouched.
     """
     postings = types_pb.Postings(currency_code=job.fare.total.currency_code)
     tax_basis_points = _find_tax_rate(state, history)
@@ -90,7 +90,7 @@ def rebill(state: MarketState, job: job_pb.Job, history: History, *, only_cash: 
 
 
 def sum_courier_cash(history: History, courier_id: str) -> int:
-    """Return how much cash a courier has taken for a job."""
+    """Return the total cash that a courier has collected for a job."""
     transfers = (transfer for postings in _iter_postings(history) for transfer in postings.transfers)
     own_cash = (COURIER_CASH, courier_id)
     return -sum(transfer.minor_units for transfer in transfers if (transfer.account, transfer.holder_id) == own_cash)
@@ -101,7 +101,7 @@ def _iter_postings(history: History) -> Iterator[types_pb.Postings]:
 
 
 def _find_tax_rate(state: MarketState, history: History) -> int:
-    """Return the tax rate of the job's bill in basis points, or the present rate if the log does not have it."""
+    """Return the tax rate on the job's bill in basis points, or the current rate if none was logged."""
     rates = (postings.tax_basis_points for postings in _iter_postings(history) if postings.HasField("tax_basis_points"))
     return next(rates, state.policy.tax_basis_points)
 
@@ -110,7 +110,7 @@ def _find_tax_rate(state: MarketState, history: History) -> int:
 
 
 def _rebill_prices(job: job_pb.Job, history: History, tax_basis_points: int) -> types_pb.Postings:
-    """Return the difference between the job's fare and pay and their postings. Add it to the job's totals."""
+    """Return postings for the difference between the job's prices and what was posted, and update its totals."""
     is_taken_back = job.outcome == job_pb.JOB_OUTCOME_TAKEN_BACK
     posted = _select_posted_legs(job, history, is_taken_back=is_taken_back)
 
@@ -118,7 +118,7 @@ def _rebill_prices(job: job_pb.Job, history: History, tax_basis_points: int) -> 
     if not is_taken_back:
         journal.fill_completion(bill, job, job.courier_id, tax_basis_points)
 
-    # An hourly courier is paid for a job only if they have kept its goods until a shift that is paid by the job.
+    # An hourly courier is paid for a job only if they kept its goods and finished it during a shift paid per job.
     is_paid = not job.paid_by_hour or any(leg.account == journal.COURIER for leg in posted)
     billed = [leg for leg in bill.legs if is_paid or leg.account != journal.COURIER]
 
@@ -138,7 +138,7 @@ def _rebill_prices(job: job_pb.Job, history: History, tax_basis_points: int) -> 
 
 
 def _select_posted_legs(job: job_pb.Job, history: History, *, is_taken_back: bool) -> list[types_pb.Posting]:
-    """Return the legs that a new bill replaces. A take-back also reverses tips, expenses and added charges."""
+    """Return the legs that a new bill replaces. For a reversed delivery, include tips, expenses and added charges."""
     separate_lines = {journal.ADJUSTMENT, journal.REFUND}
     if not is_taken_back:
         separate_lines |= journal.PASSED_ON
@@ -164,7 +164,7 @@ def _select_posted_legs(job: job_pb.Job, history: History, *, is_taken_back: boo
 
 
 def _rebill_refunds(job: job_pb.Job, history: History, old_fare: int) -> types_pb.Postings:
-    """Reverse the part of the refunds that a lower fare now covers, so that the client does not get it twice."""
+    """Reverse any refunded amount that a lower fare now covers, so that the client is not credited twice."""
     totals = job.money
     refunded = totals.refunded_minor_units
     covered = max(old_fare - totals.fare_minor_units, 0)
@@ -182,7 +182,7 @@ def _rebill_refunds(job: job_pb.Job, history: History, old_fare: int) -> types_p
 
 
 def _supersede_holds(state: MarketState, job: job_pb.Job, history: History) -> None:
-    """Record that the job's holds so far no longer decide its fare and pay, in place."""
+    """Mark the job's existing holds as superseded, so that they no longer affect its fare or pay."""
     reviews = (event.review_opened.review for event in history)
     job.superseded_hold_ids[:] = sorted({review.decision_id for review in reviews if holds_money(review)})
 
@@ -195,11 +195,11 @@ def _supersede_holds(state: MarketState, job: job_pb.Job, history: History) -> N
             job.money.held_minor_units += sum(line.minor_units for line in remaining.held_pay)
 
 
-# --- The cash of a ride
+# --- Cash paid for rides
 
 
 def _rebill_cash_tip(ride: job_pb.Job, history: History) -> types_pb.Postings:
-    """Set the cash tip of a completed ride to what its cash exceeds the fare and the expenses at the door by."""
+    """Recalculate a completed ride's cash tip as the cash paid in excess of the fare and expenses due at drop-off."""
     cash = ride.stops[LAST].cash_taken
     excess = cash.tip_minor_units - compute_unpaid(ride, ride.fare.total.minor_units)
     tip = max(excess, 0) if _is_excess_a_tip(ride, history) else 0
@@ -213,7 +213,7 @@ def _rebill_cash_tip(ride: job_pb.Job, history: History) -> types_pb.Postings:
 
 
 def _is_excess_a_tip(ride: job_pb.Job, history: History) -> bool:
-    """Return False if the rider paid just what the driver asked for. If that was too much, it is owed back."""
+    """Return False if the rider paid only what the driver asked for, in which case any excess is owed to the rider."""
     if any(iter_interventions(history, transparency_pb.INTERVENTION_KIND_CORRECT_CASH)):
         return True
 
@@ -225,7 +225,7 @@ def _is_excess_a_tip(ride: job_pb.Job, history: History) -> bool:
 
 
 def _rebill_cash_fare(ride: job_pb.Job, history: History, tax_basis_points: int) -> types_pb.Postings:
-    """Raise or lower the fare of a failed ride to what was paid in the car, but not below its other charges."""
+    """Adjust a failed ride's fare to match the cash paid in the car, without going below its other charges."""
     charged = 0
     other_charges = 0
     for leg in _select_posted_legs(ride, history, is_taken_back=False):

@@ -46,18 +46,18 @@ DURATION = transparency_pb.PLAUSIBILITY_CHECK_DURATION
 ENDS_STOP = (courier_pb.PROGRESS_STEP_COMPLETED, courier_pb.PROGRESS_STEP_FAILED)
 # Expenses are held if the evidence supports less than this share of their job.
 MIN_SHARE_FOR_EXPENSES = 0.5
-# Nothing is held if the unsupported money is at most this share of the supported pay, as after a detour or a tunnel.
+# Nothing is held if the unsupported amount is at most this share of the supported pay, e.g. after a detour or tunnel.
 HOLD_TOLERANCE = 0.1
-# A taximeter's amount is charged at once up to this much above the estimate.
+# A taximeter fare is charged immediately if it exceeds the estimate by no more than this.
 METER_TOLERANCE_PERCENT = 20
 
 JobEnding = events_pb.JobCompleted | events_pb.JobFailed | events_pb.JobCancelled
 
 
 def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
-    """Add the evidence to the drafted events, and hold the money in them that it does not support.
+    """Attach evidence to the drafted events, and hold any amounts that the evidence does not support.
 
-    A market without phones, such as a replay, knows what its couriers do, and holds nothing.
+    In a market without phones, such as a replay, couriers' movements are known exactly, so nothing is held.
     """
     drop_job_pay(state, drafts.events)
     if state.incidents.interrupted or state.incidents.reported_late:
@@ -67,14 +67,14 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 
     events = list(drafts.events)
     by_operator = any(event.HasField("operator_acted") for event in events)
-    odometers: dict[str, Odometer] = {}  # one decision can end several jobs of a courier
+    odometers: dict[str, Odometer] = {}  # one decision can end several of a courier's jobs
 
     def get_odometer(courier_id: str) -> Odometer:
         if courier_id not in odometers:
             odometers[courier_id] = Odometer(state, courier_id, now_us)
         return odometers[courier_id]
 
-    cash_fare = 0  # what this decision's report has paid of the fare
+    cash_fare = 0  # the part of the fare paid in cash, according to this decision's report
     for event in events:
         hold = None
         body = getattr(event, event.WhichOneof("body") or "")
@@ -93,7 +93,7 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
                 body.unproven_basis_points = _to_unproven_basis_points(trail.assess())
                 body.odometer.CopyFrom(get_odometer(body.courier_id).reading)
             case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
-                if body.occurred.by_operator:  # an operator who records the end vouches for the whole trip
+                if body.occurred.by_operator:  # by recording the job's end, an operator vouches for the whole trip
                     metered_jobs = (other.stop_changed.job for other in events if other.HasField("stop_changed"))
                     job = next(metered_jobs, state.jobs[body.job_id])
                     bill = _Bill.from_event(job, body)
@@ -124,14 +124,14 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
 def hold_new_bill(
     state: MarketState, job: job_pb.Job, postings: types_pb.Postings, drafts: Drafts, *, checks_meter: bool
 ) -> None:
-    """Hold what an operator's new bill does not vouch for: a top-up that was held before, and a high meter amount.
+    """Hold the parts of an operator's new bill that remain unverified: a previously held top-up and a high meter fare.
 
     Args:
         state: The market.
-        job: The completed job. Its totals change in place.
-        postings: The difference to the new bill. Held money is reversed in it, in place.
+        job: The completed job. Its totals are updated in place.
+        postings: The difference between the old and new bills. Entries for the held amounts are appended.
         drafts: Receives the flag and its review.
-        checks_meter: False if the operator has set the fare.
+        checks_meter: False if the operator set the fare.
     """
     pay_lines = [] if job.paid_by_hour else list(map(copy_message, job.pay.lines))
     bill = _Bill(pay_lines, list(map(copy_message, job.fare.lines)), Hold(job.courier_id, job))
@@ -150,7 +150,7 @@ def hold_new_bill(
 
 
 def _deduct_advances(state: MarketState, drafts: Drafts) -> None:
-    """Deduct from the pay of each ending job the advance that its courier has already received for late reports."""
+    """Deduct any advance already paid for late reports from the courier's pay for each job that is ending."""
     for event in drafts.events:
         body = getattr(event, event.WhichOneof("body") or "")
         if not isinstance(body, JobEnding):
@@ -172,7 +172,7 @@ def _deduct_advances(state: MarketState, drafts: Drafts) -> None:
 
 @dataclass(slots=True)
 class _Bill:
-    """The lines of a job that its courier gets and its client pays at once, and those that are held."""
+    """A job's price lines, split into pay and charges that are due immediately and amounts that are held."""
 
     pay: list[types_pb.PriceLine]
     charges: list[types_pb.PriceLine]
@@ -180,18 +180,18 @@ class _Bill:
 
     @classmethod
     def from_event(cls, job: job_pb.Job, body: JobEnding) -> _Bill:
-        """Return the lines of the event that ends a job, with nothing held."""
+        """Build the bill from the event that ends a job, with nothing held yet."""
         charges = journal.to_price_lines(body.postings, journal.CLIENT)
         if isinstance(body, events_pb.JobCompleted) or (isinstance(body, events_pb.JobFailed) and body.returned):
             charges = [copy_message(line) for line in (*job.fare.lines, body.fare_waiting)]
         return cls(journal.to_price_lines(body.postings, journal.COURIER), charges, Hold(job.courier_id, job))
 
     def compute_platform_pay(self, vouched_pay: int) -> int:
-        """Return the part of the pay that neither the client's charges nor an operator's word cover."""
+        """Return the pay that is neither covered by the client's charges nor vouched for by an operator."""
         return max(_sum_lines(self.pay) - max(_sum_lines(self.charges), vouched_pay), 0)
 
     def withhold(self, pay: int, charge: int, kind: types_pb.PriceLineKind.ValueType | None = None) -> bool:
-        """Hold up to these amounts of the lines of a kind, or of all lines. Return whether anything was held."""
+        """Hold up to the given amounts, optionally from one kind of line only. Return whether anything was held."""
         held_pay = _take(self.pay, pay, kind)
         held_charges = _take(self.charges, charge, kind)
         self.hold.pay += held_pay
@@ -222,7 +222,7 @@ def _record_stop(
 
 
 def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int, at_us: int) -> None:
-    """Add to the record what a stop charges and pays for waiting while the courier was elsewhere."""
+    """Record the waiting charges and pay that accrued at a stop while the courier was elsewhere."""
     if not (body.fare_waiting.minor_units or body.pay_waiting.minor_units):
         return
 
@@ -236,7 +236,7 @@ def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int
 
 
 def _price_absence(waiting: types_pb.PriceLine, tariff: policy_pb.Tariff | None, absent_us: int) -> int:
-    """Return the part of a line for waiting that falls on the time of absence, in minor units."""
+    """Return the part of a waiting line that accrued during the courier's absence, in minor units."""
     if tariff is None:
         return 0
     return min(waiting.minor_units, div_round_half_up(tariff.waiting_per_minute * absent_us, 60 * SECOND))
@@ -245,11 +245,11 @@ def _price_absence(waiting: types_pb.PriceLine, tariff: policy_pb.Tariff | None,
 def _settle_job(
     state: MarketState, body: JobEnding, odometer: Odometer, now_us: int, cash_fare: int, *, by_operator: bool
 ) -> Hold:
-    """Return what to hold of a job that ends. ``cash_fare``: what the client has paid in cash with the last report.
+    """Return the amounts to hold when a job ends. ``cash_fare`` is the cash paid according to the final report.
 
-    The platform's own money is what the courier gets beyond the client's charge. Unless an operator ends the job, it
-    is paid for the supported share of the job, and only as far as the odometer justifies it. An operator who calls a
-    delivery off vouches for its fare and its agreed pay, but not for the time that the return takes.
+    Pay in excess of the client's charges is funded by the platform. Unless an operator ends the job, this is paid only
+    for the supported share of the job, and only as far as the odometer justifies it. An operator who calls off a
+    delivery vouches for its fare and agreed pay, but not for the duration of the return trip.
     """
     job = state.jobs[body.job_id]
     is_called_off = job.follow_up.called_off_by == job_pb.ACTOR_OPERATOR
@@ -262,7 +262,7 @@ def _settle_job(
         count_follow_up(job.follow_up, job, body.fare, body.pay)
         state = state.with_jobs(job)
 
-    # After lost contact, the market has waited for the phone. That time does not make the job a long one.
+    # If contact was lost, the time spent waiting for the phone does not count towards the job's duration.
     is_lost = isinstance(body, events_pb.JobFailed) and body.by == job_pb.ACTOR_RULE
     until_us = timestamp_us(state.couriers[job.courier_id].silent_since) if is_lost else now_us
     trail = JobTrail(state, job, odometer, until_us)
@@ -280,13 +280,13 @@ def _settle_job(
     # Compute this after holding charges, because the platform funds the pay that a held charge would have covered.
     bill.withhold(ceil(bill.compute_platform_pay(vouched_pay) * (1 - finding.share)), 0)
 
-    # An expense with ``after_end`` is from a late report, which an operator has accepted.
+    # Expenses with ``after_end`` come from late reports that an operator has already accepted.
     own_expenses = (expense for expense in extract_courier_part(job).expenses if not expense.after_end)
     expenses = journal.build_expense_lines(own_expenses) if holds_expenses(body) else []
     bill.hold.pay += expenses
     bill.hold.charges += expenses
     bill.hold.facts += finding.facts
-    if job.paid_by_hour:  # an hourly courier gets no pay by the job, so hold only the expenses
+    if job.paid_by_hour:  # hourly couriers get no per-job pay, so hold only the expenses
         bill.hold = Hold(job.courier_id, job, pay=expenses, charges=expenses, facts=[*finding.facts])
 
     held_amount = max(_sum_lines(bill.hold.pay), _sum_lines(bill.hold.charges))
@@ -300,7 +300,7 @@ def _settle_job(
 
 
 def _settle_postponement(state: MarketState, body: events_pb.JobReleased, odometer: Odometer, now_us: int) -> Hold:
-    """Return what to hold of the money for a postponed job: as much as if its client had cancelled it."""
+    """Return the amounts to hold for a postponed job, treating it as if the client had cancelled it."""
     cancelled = events_pb.JobCancelled(job_id=body.job_id, by=job_pb.ACTOR_CLIENT, postings=body.postings)
     hold = _settle_job(state, cancelled, odometer, now_us, 0, by_operator=False)
     body.unproven_basis_points = cancelled.unproven_basis_points
@@ -309,9 +309,9 @@ def _settle_postponement(state: MarketState, body: events_pb.JobReleased, odomet
 
 
 def _check_final_fare(bill: _Bill, job: job_pb.Job, finding: Finding, cash_fare: int) -> None:
-    """Hold the part of a fare that rests on the driver's word and was not paid in the car, with its share of the pay.
+    """Hold any part of the fare that only the driver attests to and that is still unpaid, along with its share of pay.
 
-    That is a longer ride that positions do not show, and a taximeter's amount far above the estimate without it.
+    This covers ride extensions that GPS data does not confirm, and taximeter fares far above the supported estimate.
     """
     meter_lines = [line for line in job.fare.lines if line.kind == METER]
     if not (meter_lines or job.end_here_minor_units):
@@ -346,7 +346,7 @@ def _check_odometer(bill: _Bill, odometer: Odometer, job: job_pb.Job, vouched_pa
 
 
 def _check_fee(bill: _Bill, trail: JobTrail, body: events_pb.JobCancelled, at_us: int, *, by_operator: bool) -> None:
-    """Hold the fee and the waiting of a cancellation, if only the courier says that they were at the pickup."""
+    """Hold a cancellation's fee or waiting pay if GPS data does not confirm that the courier waited at the pickup."""
     arrived_us = timestamp_us(trail.job.stops[FIRST].arrive_time)
     if not arrived_us:
         return
@@ -373,14 +373,14 @@ def _check_fare(
     *,
     by_operator: bool,
 ) -> None:
-    """Hold the charges of a trip that its client cannot check and that positions do not show, with their pay."""
+    """Hold trip charges that neither the client nor GPS data can confirm, along with the corresponding pay."""
     job = trail.job
     record = trail.record
     is_done = isinstance(body, events_pb.JobCompleted) or body.returned
     if bill.withhold(record.absent_pay_minor_units, record.absent_fare_minor_units, WAITING):
         _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_WAITING, duration_us(record.absent))
 
-    # A second attempt or a return rests on the courier's word that nobody was there, so it needs full evidence.
+    # A second attempt or return relies on the courier's claim that nobody was there, so it needs full evidence.
     if not by_operator:
         is_driven = is_done and (finding.share == 1 or trail.is_next_door())
         is_supported = is_driven and _has_paused(job, at_us)
@@ -392,12 +392,12 @@ def _check_fare(
         bill.withhold(unserved, unserved)
 
     if body.fare_waiting.minor_units and any(fact.check == DURATION for fact in finding.facts):
-        # A client who has left at the last stop cannot see for how long the courier stays there.
+        # Once the client has left at the last stop, they cannot see how long the courier stays there.
         bill.withhold(body.pay_waiting.minor_units, body.fare_waiting.minor_units, WAITING)
 
 
 def _has_paused(job: job_pb.Job, last_us: int) -> bool:
-    """Return whether no stop after the pickup has ended before its window, such as that of a second attempt."""
+    """Return whether the courier waited for the time window of every stop after the pickup, e.g. a second attempt."""
     for stop in get_route(job)[1:]:
         ended_us = timestamp_us(stop.end_time) or last_us
         if ended_us + TRAIL_GAP_US < timestamp_us(stop.after):
@@ -406,12 +406,12 @@ def _has_paused(job: job_pb.Job, last_us: int) -> bool:
 
 
 def holds_expenses(body: JobEnding) -> bool:
-    """Return whether the job that this event ends has its expenses held, including those that are added later."""
+    """Return whether the expenses of the job that this event ends are held, including any added later."""
     return body.unproven_basis_points > (1 - MIN_SHARE_FOR_EXPENSES) * BASIS_POINTS
 
 
 def _settle_reservation(state: MarketState, body: events_pb.ReservationEnded) -> Hold:
-    """Return what to hold of the compensation for a reserved job: all that the client does not pay."""
+    """Return a hold on the part of a reservation's compensation that the client does not pay for."""
     pay = journal.to_price_lines(body.postings, journal.COURIER)
     charges = journal.to_price_lines(body.postings, journal.CLIENT)
     held_pay = _take(pay, _sum_lines(pay) - _sum_lines(charges))
@@ -424,11 +424,11 @@ def _to_unproven_basis_points(finding: Finding) -> int:
     return ceil((1 - finding.share) * BASIS_POINTS)
 
 
-# --- Floors of shifts and pay periods
+# --- Pay floors for shifts and pay periods
 
 
 def _settle_shift(state: MarketState, body: events_pb.CourierOffline, now_us: int) -> Hold:
-    """Return what to hold of the hourly floor: the part for time in which the courier was away."""
+    """Return a hold on the part of the hourly floor that accrued while the courier was away."""
     courier_id = body.courier_id
     online_us = now_us - timestamp_us(state.couriers[courier_id].online_time)
     away_us = time_away_us(state, state.courier_index[courier_id], now_us)
@@ -442,11 +442,11 @@ def _settle_shift(state: MarketState, body: events_pb.CourierOffline, now_us: in
 
 
 def _settle_period(state: MarketState, body: events_pb.PeriodSettled, odometer: Odometer, now_us: int) -> Hold:
-    """Return what to hold of the floor of a pay period: the part for work that the evidence does not support."""
+    """Return a hold on the part of a pay period's floor that the evidence does not support."""
     courier = state.couriers[body.courier_id]
     clock = state.clocks[body.courier_id]
 
-    # Jobs in progress count as far as they have come.
+    # Include the work done so far on jobs in progress.
     findings = [JobTrail(state, state.jobs[job_id], odometer, now_us).assess() for job_id in courier.job_ids]
     open_share = max(map(_to_unproven_basis_points, findings), default=0)
     unchecked_us = clock.unchecked_until(courier.state, now_us)
@@ -479,7 +479,7 @@ def _build_floor_hold(
     check: transparency_pb.PlausibilityCheck.ValueType,
     time_us: int,
 ) -> Hold:
-    """Return the hold of a top-up: the floor that is ``due`` for all time, less that for the ``supported`` time."""
+    """Return a hold on a top-up for the difference between the floor ``due`` and the floor the evidence supports."""
     hold = Hold(body.courier_id)
     if due - supported > HOLD_TOLERANCE * supported:
         held_pay = _take(journal.to_price_lines(body.postings, journal.COURIER), due - supported)
@@ -500,7 +500,7 @@ def _add_fact(
 def _take(
     lines: Sequence[types_pb.PriceLine], amount: int, kind: types_pb.PriceLineKind.ValueType | None = None
 ) -> list[types_pb.PriceLine]:
-    """Take up to an amount from the lines of a kind, or from all, the last line first. Return the parts taken."""
+    """Remove up to ``amount`` from the lines, last line first, optionally filtered by kind. Return what was removed."""
     parts: list[types_pb.PriceLine] = []
     for line in reversed(lines):
         part = min(amount, line.minor_units)

@@ -24,7 +24,7 @@ from gig.v1.pay_service_pb2 import AddExpenseRequest, AddTipRequest
 
 # --- Tips
 
-# Limits the tips of a job, so that a courier's statement stays readable.
+# The number of tips per job is capped to keep the courier's statement readable.
 MAX_TIPS = 10
 
 
@@ -54,16 +54,16 @@ def add_tip(state: MarketState, request: AddTipRequest, context: Context) -> str
 
 
 def draft_cash_tip(job: job_pb.Job, reported_tip: int, fare: int, drafts: Drafts) -> job_pb.Job:
-    """Draft the tip that a rider has left in the car, as far as their cash exceeds the fare and the expenses.
+    """Draft a rider's cash tip, capped at the amount by which their cash exceeds the fare and expenses.
 
     Args:
-        job: The ride, with all its cash.
-        reported_tip: The tip in the driver's report, in minor units. An earlier report may have had a part of it.
+        job: The ride, including all cash reported so far.
+        reported_tip: The tip in the driver's report, in minor units. Part of it may have been reported earlier.
         fare: The final fare, in minor units.
         drafts: Receives the event.
 
     Returns:
-        The job with the tip.
+        The job, including the tip.
     """
     amount = min(reported_tip - job.stops[LAST].cash_taken.tip_minor_units, -compute_unpaid(job, fare))
     if amount <= 0:
@@ -75,7 +75,7 @@ def draft_cash_tip(job: job_pb.Job, reported_tip: int, fare: int, drafts: Drafts
 
 
 def _draft_tip(job: job_pb.Job, amount: int, drafts: Drafts) -> job_pb.Job:
-    """Draft a tip, and return the job as its event holds it."""
+    """Draft a TipAdded event and return the job stored in it."""
     event = drafts.add()
     tipped_job = event.tip_added.job
     tipped_job.CopyFrom(job)
@@ -88,17 +88,17 @@ def _draft_tip(job: job_pb.Job, amount: int, drafts: Drafts) -> job_pb.Job:
 
 # --- Expenses
 
-# For how long after the end of a job its courier can add expenses.
+# How long after a job ends the courier can still add expenses.
 EXPENSE_WINDOW_US = 30 * 60 * SECOND
-# Limits the expenses of a job, so that the client's bill stays readable.
+# The number of expenses per job is capped to keep the client's bill readable.
 MAX_EXPENSES = 10
 
 
 @decides(AddExpenseRequest)
 def add_expense(state: MarketState, request: AddExpenseRequest, context: Context) -> str:
-    """Add an expense to a job that the courier has picked up, within the limits of the policy that priced it.
+    """Add an expense to a picked-up job, within the limits of the policy that priced the job.
 
-    If the job has left the courier without their own report, and it is too late to add one, it waits for an operator.
+    If it is too late to add expenses and the courier did not end the job themselves, an operator must approve it.
     """
     expense = job_pb.Expense(kind=request.kind, minor_units=request.minor_units, add_time=timestamp(context.now_us))
     job = get_job_or_past(state, request.job_id, context.past)
@@ -128,7 +128,7 @@ def add_expense(state: MarketState, request: AddExpenseRequest, context: Context
 def _check_expense_limits(
     state: MarketState, job: job_pb.Job, expense: job_pb.Expense, waiting: Sequence[job_pb.Expense] = ()
 ) -> None:
-    """Raise a DispatchError if the policy has no refund for an expense besides the job's and the ``waiting`` ones."""
+    """Raise a DispatchError unless the policy allows this expense on top of the job's existing and pending ones."""
     others = [*job.expenses, *waiting]
     name = format_choice(job_pb.ExpenseKind, expense.kind)
     limits = {row.kind: row.most_minor_units for row in state.get_job_policy(job).expenses}
@@ -147,7 +147,7 @@ def _check_expense_limits(
 
 
 def _check_expense_time(state: MarketState, job: job_pb.Job, request: AddExpenseRequest, now_us: int) -> None:
-    """Raise a DispatchError unless the courier has the job aboard, or has ended it a short time ago."""
+    """Raise a DispatchError unless the courier is carrying the job or finished it recently."""
     if job.courier_id != request.courier_id or job.state not in (lifecycle.COMPLETED, lifecycle.FAILED):
         get_picked_up_job(state, request.job_id, request.courier_id, "an expense")
         return

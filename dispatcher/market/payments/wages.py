@@ -22,14 +22,14 @@ from gig.v1 import types_pb2 as types_pb
 from gig.v1.months_pb2 import Shift
 from gig.v1.people_service_pb2 import PastWage, Profile
 
-# --- No pay by the job
+# --- Removing per-job pay
 
 
 def drop_job_pay(state: MarketState, events: Sequence[events_pb.Event]) -> None:
-    """Remove all pay by the job from the drafted offers and postings of couriers who are paid by the hour.
+    """Remove per-job pay from the drafted offers and postings of hourly couriers.
 
-    Other rules draft the same amounts for everybody. ``Job.pay`` stays, because the job can pass to a courier who is
-    paid by the job.
+    The other rules draft the same amounts for everyone. ``Job.pay`` is kept, because the job may be reassigned to a
+    courier who is paid per job.
     """
     if not state.columns.hourly and not state.policy.employment.hourly_wage:
         return
@@ -54,7 +54,7 @@ def drop_job_pay(state: MarketState, events: Sequence[events_pb.Event]) -> None:
 
 
 def _keeps_job_pay(state: MarketState, job_id: str, courier_id: str) -> bool:
-    """Return whether a courier has kept the goods of a job from a shift that was paid by the job."""
+    """Return whether the courier has kept the job's goods since a shift in which they were paid per job."""
     job = state.jobs.get(job_id)
     return job is not None and job.courier_id == courier_id and job.HasField("kept") and not job.paid_by_hour
 
@@ -73,11 +73,11 @@ def _leave_to_platform(postings: types_pb.Postings) -> None:
             leg.CopyFrom(types_pb.Posting(account=journal.PLATFORM, minor_units=leg.minor_units, line=leg.line))
 
 
-# --- The wage of each hour
+# --- Hourly wages
 
 
 def find_wage(state: MarketState, courier_id: str, at_us: int) -> int:
-    """Return the hourly wage that a courier had at a market time, in minor units; 0 if they were paid by the job."""
+    """Return a courier's hourly wage at the given market time in minor units, or 0 if they were paid per job."""
 
     def find_past(past_wages: Iterable[PastWage]) -> PastWage | None:
         return next((past for past in past_wages if at_us < timestamp_us(past.until_time)), None)
@@ -90,10 +90,10 @@ def find_wage(state: MarketState, courier_id: str, at_us: int) -> int:
 
 
 def price_shift(state: MarketState, courier_id: str, start_s: int, end_s: int, breaks_s: int, wage: int) -> Shift:
-    """Return a shift with its wages, without an id. Times are in Unix seconds.
+    """Build a shift, without an ID, and compute its wages. Times are in Unix seconds.
 
-    ``wage`` is that of the first day, in minor units. The time after midnight earns the wage of the next day: the
-    higher one of those at midnight and at the end of the shift.
+    ``wage`` is the first day's hourly wage, in minor units. Time after midnight is paid at the wage in effect at
+    midnight or at the end of the shift, whichever is higher.
     """
     shift = Shift(hourly_wage=wage)
     shift.start_time.seconds = start_s
@@ -117,7 +117,7 @@ def price_shift(state: MarketState, courier_id: str, start_s: int, end_s: int, b
 
 @decides(commands.CorrectShift)
 def correct_shift(state: MarketState, request: commands.CorrectShift, context: Context) -> str:
-    """Correct or add a shift, and post the difference of its wages. Return the id of the decision."""
+    """Correct or add a shift, post the difference in wages, and return the decision ID."""
     call = request.asked
     courier_id = request.asked.courier_id
     if courier_id not in state.people.profiles:
@@ -152,7 +152,7 @@ def correct_shift(state: MarketState, request: commands.CorrectShift, context: C
 
 
 def _choose_wage(state: MarketState, courier_id: str, start_us: int, earlier_shift: Shift) -> int:
-    """Return the wage of a corrected shift: that of its day. If the courier had none then, take the nearest one."""
+    """Return the hourly wage on the day of a corrected shift, or the closest known wage if there was none that day."""
     days = {to_local_day(at_us, state.time_zone) for at_us in (start_us, timestamp_us(earlier_shift.start_time))}
     if len(days) == 1:
         return earlier_shift.hourly_wage
@@ -160,7 +160,7 @@ def _choose_wage(state: MarketState, courier_id: str, start_us: int, earlier_shi
 
 
 def _check_times(state: MarketState, shift: Shift, request: commands.CorrectShift) -> None:
-    """Raise InvalidField unless the shift lies in the past, holds its breaks, and overlaps no other one."""
+    """Raise InvalidField unless the shift is in the past, is long enough for its breaks, and overlaps no other."""
     start_us = timestamp_us(shift.start_time)
     end_us = timestamp_us(shift.end_time)
     if not start_us <= end_us <= start_us + DAY_US:

@@ -12,10 +12,10 @@ from gig.v1 import policy_pb2 as policy_pb
 
 
 def get_client_wait_start_us(job: job_pb.Job) -> int:
-    """Return from when the client is responsible for a wait at the pickup, in market time.
+    """Return the market time from which the client is responsible for waiting at the pickup.
 
-    That is the client's own ready time. A postponement counts only if it came before a courier accepted. If the market
-    has estimated the ready time, the platform bears the wait until ESTIMATE_HOLDS_US after that estimate.
+    This is the ready time the client gave. A postponement counts only if it was reported before a courier accepted. If
+    the market estimated the ready time, the platform covers the wait until ESTIMATE_HOLDS_US after the estimate.
     """
     ordered_us = unreported_ready_us(job)
     if job.HasField("estimated_ready_time"):
@@ -28,7 +28,7 @@ def get_client_wait_start_us(job: job_pb.Job) -> int:
 
 
 def get_pickup_wait_tariff(state: MarketState, job: job_pb.Job) -> policy_pb.Tariff | None:
-    """Return the tariff of the pay for waiting at the pickup. A wait for the market's estimate has no free minutes."""
+    """Return the pay tariff for waiting at the pickup. Waits caused by the market's estimate have no free minutes."""
     tariff = state.pay_tariff(job)
     if (
         tariff
@@ -40,7 +40,7 @@ def get_pickup_wait_tariff(state: MarketState, job: job_pb.Job) -> policy_pb.Tar
 
 
 def compute_paid_wait_us(state: MarketState, job: job_pb.Job, tariff: policy_pb.Tariff, from_us: int) -> int:
-    """Return how much of the wait at a pickup since ``from_us`` the courier's other jobs have paid at this tariff."""
+    """Return how much of the pickup wait since ``from_us`` the courier's other jobs already paid for at this tariff."""
     paid_us = 0
     for job_id in state.couriers[job.courier_id].job_ids:
         other_job = state.jobs[job_id]

@@ -21,7 +21,7 @@ from gig.v1.oversight_service_pb2 import OpenReviewRequest
 
 @decides(AdmitCourierRequest)
 def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Context) -> str:
-    """Record that a courier may work. The documents replace earlier ones."""
+    """Approve a courier for work, replacing any previously recorded documents."""
     counts = Counter(document.kind for document in request.documents)
     for kind, count in counts.items():
         if count > 1:
@@ -46,9 +46,9 @@ def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Con
 
 @decides(SuspendAdmissionRequest)
 def suspend_admission(state: MarketState, request: SuspendAdmissionRequest, context: Context) -> str:
-    """Ask a reviewer whether a courier may continue to work. Return the id of the review.
+    """Open a review of whether a courier may continue to work, and return the review ID.
 
-    Only the decision of the review can restrict the account.
+    The account can only be restricted by the review's decision.
     """
     if request.courier_id not in state.people.admissions:
         text = f"courier {request.courier_id!r} has no admission: to ask about the account, call OpenReview"
@@ -70,7 +70,7 @@ def suspend_admission(state: MarketState, request: SuspendAdmissionRequest, cont
 
 
 def notify_of_expiry(state: MarketState, courier_id: str, now_us: int, drafts: Drafts) -> None:
-    """Notify a courier of the documents that expire within NOTICE_US and were in no earlier notice."""
+    """Notify a courier of documents that expire within NOTICE_US and were not covered by an earlier notice."""
     admission = state.people.admissions[courier_id]
     notified_until_us = timestamp_us(admission.notice_time) + NOTICE_US
     documents = [

@@ -14,7 +14,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
 Event = events_pb.Event
-# The most signed-out devices with a JWT that the market remembers for one person.
+# The maximum number of signed-out JWT devices tracked per person.
 MAX_SIGNED_OUT_DEVICES = 100
 
 
@@ -26,7 +26,7 @@ def person_invited(state: MarketState, event: Event) -> None:
 
 
 def token_renewed(state: MarketState, event: Event) -> None:
-    """Replace the token of a device. The first renewal uses up the invitation, and signs the device in."""
+    """Rotate a device's token. The first renewal redeems the invitation and signs the device in."""
     body = event.token_renewed
     record = state.access.devices[body.device_id]
     device = record.device
@@ -50,10 +50,10 @@ def key_created(state: MarketState, event: Event) -> None:
 
 
 def signed_out(state: MarketState, event: Event) -> None:
-    """End invited devices, and remember which JWTs to refuse.
+    """Remove the invited devices that were signed out, and record which JWTs to reject.
 
-    Beyond MAX_SIGNED_OUT_DEVICES, forget the oldest signed-out device. So that its token does not work again, sign the
-    person out everywhere as of that device's sign-out.
+    Above MAX_SIGNED_OUT_DEVICES, the oldest signed-out device is evicted. To keep its token invalid, the person is
+    signed out everywhere as of that device's sign-out time.
     """
     body = event.signed_out
     access = state.access
@@ -63,7 +63,7 @@ def signed_out(state: MarketState, event: Event) -> None:
     for device_id in device_ids:
         access.remove(device_id)
     if body.device_id:
-        return  # an invited device or a key has no JWT to refuse
+        return  # invited devices and keys have no JWT to reject
 
     sign_outs = access.sign_outs.setdefault(body.person_id, snapshot_pb.SignOuts(person_id=body.person_id))
     sign_outs.last_time.CopyFrom(body.wall_time)
@@ -96,14 +96,14 @@ def documents_expiring(state: MarketState, event: Event) -> None:
 
 
 def _push_notice(state: MarketState, courier_id: str) -> None:
-    """Schedule the courier's next notice about documents that expire."""
+    """Schedule the courier's next reminder about expiring documents."""
     at_us = next_notice_us(state.people.admissions[courier_id])
     if at_us is not None:
         state.due.push(at_us, Due.DOCUMENT, courier_id)
 
 
 def profile_set(state: MarketState, event: Event) -> None:
-    """Keep the profile, unless it is empty or its person is erased."""
+    """Store the profile, or remove it if it is empty or the person has been erased."""
     profile = event.profile_set.profile
     has_content = any(field.name != "person_id" for field, _ in profile.ListFields())
     if has_content and not PSEUDONYM.fullmatch(profile.person_id):
@@ -113,7 +113,7 @@ def profile_set(state: MarketState, event: Event) -> None:
 
 
 def data_accessed(state: MarketState, event: Event) -> None:
-    """Change nothing: the record is for the person whose data was read."""
+    """Do nothing. The event exists only as an audit record for the person whose data was read."""
 
 
 def erasure_postponed(state: MarketState, event: Event) -> None:
@@ -121,12 +121,12 @@ def erasure_postponed(state: MarketState, event: Event) -> None:
 
 
 def person_erased(state: MarketState, event: Event) -> None:
-    """Remember whose sanctions and blocks the pseudonym holds. The erasure itself rewrites the log."""
+    """Link the person's keyed hash to their pseudonym, so that sanctions and blocks survive the erasure."""
     state.standing.former_names.add(event.person_erased.person_key, event.person_erased.pseudonym)
 
 
 def erasure_completed(state: MarketState, event: Event) -> None:
-    """End the person's sessions. Keep the result, in case the request is repeated."""
+    """Sign out the person's devices, and store the result in case the request is retried."""
     body = event.erasure_completed
     state.standing.former_names.add(body.person_key, body.pseudonym)
     state.erasures.postponed.pop(body.pseudonym, None)

@@ -18,7 +18,7 @@ from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
-# The most open invitations and invited devices of one person.
+# The maximum number of open invitations and invited devices per person.
 MAX_DEVICES = 50
 MAX_CLIENT_KEYS = 5
 
@@ -31,17 +31,17 @@ def build_signed_out_error() -> Unauthenticated:
 
 
 def build_invalid_code_error() -> Unauthenticated:
-    """Return the error for the code of a link that does not work."""
+    """Return the error for an expired or already used invitation link."""
     return Unauthenticated("CODE_INVALID", "this link has expired or was used before: ask for a new one")
 
 
 def is_invited(state: MarketState, device_id: str) -> bool:
-    """Return whether the id of a device comes from an invitation or key of this market, and not from a JWT."""
+    """Return whether a device ID belongs to one of this market's invitations or keys, rather than to a JWT."""
     return parse_market_id(device_id) == state.market_id
 
 
 def find_device(state: MarketState, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
-    """Return an invitation or invited device, or None if it has ended or its person is being erased."""
+    """Return an invitation or invited device, or None if it is no longer valid or its owner is being erased."""
     record = state.access.device(device_id, wall_us)
     if record is None or PSEUDONYM.fullmatch(record.device.person_id):
         return None
@@ -49,21 +49,21 @@ def find_device(state: MarketState, device_id: str, wall_us: int) -> snapshot_pb
 
 
 def get_devices(state: MarketState, person_id: str, wall_us: int) -> list[access_pb.Device]:
-    """Return a person's open invitations, invited devices and keys, the oldest first."""
+    """Return a person's open invitations, invited devices and keys, oldest first."""
     records = (find_device(state, device_id, wall_us) for device_id in state.access.get_device_ids(person_id))
     return [record.device for record in records if record is not None]
 
 
 def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_us: int, is_stated: bool) -> bool:
-    """Return whether the market refuses the token of a device.
+    """Return whether a device's token must be rejected because of a sign-out.
 
     Args:
         state: The market.
-        person_id: The person whom the token names.
+        person_id: The token's subject.
         device_id: The device.
         signed_in_us: When the person signed in on the device.
-        is_stated: Whether the token itself states that time. If not, a renewed token looks like a new sign-in, so a
-            device that was signed out stays signed out.
+        is_stated: Whether the token itself contains the sign-in time. Without it, a renewed token is indistinguishable
+            from a new sign-in, so a signed-out device stays signed out.
     """
     access = state.access
     if is_invited(state, device_id):
@@ -86,7 +86,7 @@ def is_signed_out(state: MarketState, person_id: str, device_id: str, signed_in_
 
 
 def get_token(record: snapshot_pb.KeptDevice, token_hash: bytes) -> snapshot_pb.KeptToken:
-    """Return the device's newest token, or the one before it, by its hash. Raise Unauthenticated for any other."""
+    """Return the device's current or previous token with this hash. Raise Unauthenticated if neither matches."""
     for token in (record.token, record.previous):
         if token.token_hash == token_hash:
             return token
@@ -95,7 +95,7 @@ def get_token(record: snapshot_pb.KeptDevice, token_hash: bytes) -> snapshot_pb.
 
 @decides(commands.InvitePerson)
 def invite(state: MarketState, request: commands.InvitePerson, context: Context) -> str:
-    """Open an invitation, or give an open one another code."""
+    """Create an invitation, or replace the code of an open one."""
     devices = get_devices(state, request.person_id, request.wall_us)
     other_devices = [device for device in devices if device.device_id != request.device_id]
     if len(other_devices) >= MAX_DEVICES:
@@ -125,14 +125,14 @@ def invite(state: MarketState, request: commands.InvitePerson, context: Context)
 
 
 def build_invitation_ended_error() -> WrongState:
-    """Return the error for a repeated request whose invitation is no longer open."""
+    """Return the error for a retried request whose invitation is no longer open."""
     text = "the invitation of this request_id was used, has expired or was ended: for a new one, send a new request_id"
     return WrongState("INVITATION_ENDED", text)
 
 
 @decides(commands.CreateKey)
 def create_key(state: MarketState, request: commands.CreateKey, context: Context) -> str:
-    """Add a program's key, or replace the key of a courier's tracker."""
+    """Create an application's API key, or create or replace a courier's tracker key."""
     person_id = request.person_id
     wall_time = timestamp(request.wall_us)
     for_tracker = request.role == Role.COURIER
@@ -157,7 +157,7 @@ def create_key(state: MarketState, request: commands.CreateKey, context: Context
 
 @decides(commands.RenewToken)
 def renew(state: MarketState, request: commands.RenewToken, context: Context) -> str:
-    """Replace the newest token of a device, or the code of an invitation. A repetition changes nothing."""
+    """Rotate a device's token, or exchange an invitation code for a token. Retries are idempotent."""
     record = find_device(state, request.device_id, request.wall_us)
     if record is not None and record.token.token_hash == request.next_hash:
         return request.device_id
@@ -166,7 +166,7 @@ def renew(state: MarketState, request: commands.RenewToken, context: Context) ->
         raise build_invalid_code_error()
     if record is None:
         raise build_signed_out_error()
-    get_token(record, request.token_hash)  # raises Unauthenticated for a token that was replaced
+    get_token(record, request.token_hash)  # raises Unauthenticated if the token has been replaced
 
     wall_time = timestamp(request.wall_us)
     context.add(
@@ -179,7 +179,7 @@ def renew(state: MarketState, request: commands.RenewToken, context: Context) ->
 
 @decides(commands.SignOut)
 def sign_out(state: MarketState, request: commands.SignOut, context: Context) -> str:
-    """Sign out one device or one person. Raise NotFound for an invited device that the person does not have."""
+    """Sign a person out of one device or all devices. Raise NotFound if the invited device is not theirs."""
     person_id = request.person_id
     device_id = request.device_id
     body = events_pb.SignedOut(

@@ -16,20 +16,20 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from ratings.standing import Level
 
-# The reason of the refusal for which an erasure is postponed.
+# The error reason that causes an erasure to be postponed.
 OPEN_ACCOUNT = "OPEN_ACCOUNT"
 
 
 @decides(events_pb.DataAccessed)
 def record_access(_state: MarketState, request: events_pb.DataAccessed, context: Context) -> str:
-    """Record that an operator or reviewer has read data about people by privileged access."""
+    """Record that an operator or reviewer used privileged access to read personal data."""
     context.add(data_accessed=request)
     return ""
 
 
 @decides(commands.PostponeErasure)
 def postpone_erasure(state: MarketState, request: commands.PostponeErasure, context: Context) -> str:
-    """Record a request for erasure, once. Its deadline is one calendar month later (GDPR, article 12(3))."""
+    """Record an erasure request, unless one is pending. It is due in one calendar month (GDPR, Article 12(3))."""
     if request.person_id in state.erasures.postponed:
         return ""
 
@@ -43,7 +43,7 @@ def postpone_erasure(state: MarketState, request: commands.PostponeErasure, cont
 
 @decides(commands.ErasePerson)
 def erase(state: MarketState, request: commands.ErasePerson, context: Context) -> str:
-    """Decide to erase a person. Refused while they are active; the event does not name them."""
+    """Start erasing a person, provided they are no longer active. The event does not identify them."""
     check_erasable(state, request.person_id)
 
     key = _compute_key_to_keep(state, request.person_id, request.person_id)
@@ -56,7 +56,7 @@ def erase(state: MarketState, request: commands.ErasePerson, context: Context) -
 
 @decides(commands.CompleteErasure)
 def complete_erasure(state: MarketState, request: commands.CompleteErasure, context: Context) -> str:
-    """Record that an erasure is complete, once."""
+    """Record that an erasure is complete. Retries are idempotent."""
     if request.pseudonym not in state.erasures.completed:
         key = _compute_key_to_keep(state, request.erased_id, request.pseudonym)
         completed = events_pb.ErasureCompleted(pseudonym=request.pseudonym, events=request.events, person_key=key)
@@ -65,9 +65,9 @@ def complete_erasure(state: MarketState, request: commands.CompleteErasure, cont
 
 
 def _compute_key_to_keep(state: MarketState, person_id: str, name: str) -> bytes:
-    """Return the keyed hash of a person who has a sanction, a block or a sign-out, or whose hash is already kept.
+    """Return the person's keyed hash if they have a sanction, block or sign-out, or if the hash is already stored.
 
-    Otherwise return b"". ``name`` is the id or pseudonym under which the state holds the person's records.
+    Otherwise return b"". ``name`` is the ID or pseudonym under which the person's records are stored.
     """
     account = state.standing.accounts.get(name, GOOD_ACCOUNT)
     is_sanctioned = (account.is_set_by_human and account.level > Level.GOOD) or has_lowered_limit(state, name)
@@ -85,7 +85,7 @@ def check_erasable(state: MarketState, person_id: str) -> None:
     if person_id in state.couriers and (job_ids := state.couriers[person_id].job_ids):
         raise WrongState("LIVE_JOB", f"you keep the goods of job {job_ids[0]!r}: hand them in first", job_id=job_ids[0])
 
-    # Ignore jobs that name the person as vendor. Clients choose the vendor, so they could block anybody's erasure.
+    # Ignore jobs where the person is the vendor. Clients choose the vendor, so they could block anyone's erasure.
     for job in state.jobs.values():
         if job.client_id == person_id and job.state not in lifecycle.TERMINAL:
             text = f"job {job.job_id!r} is in progress: wait until it ends, or cancel it"
@@ -113,9 +113,9 @@ def check_erasable(state: MarketState, person_id: str) -> None:
 
 
 def _has_held_money(state: MarketState, person_id: str) -> bool:
-    """Return whether an open review can still pay or charge a person."""
+    """Return whether an open review could still result in a payment or charge to the person."""
     for review_id, review in state.reviews.open.items():
-        # The job may no longer be in memory. Its client is then the party of the review who is not a courier.
+        # If the job is no longer in memory, its client is whichever party to the review is not a courier.
         job = state.jobs.get(review.job_id)
         is_party = person_id in state.reviews.parties.get(review_id, ()) and person_id not in state.couriers
         is_client = is_party if job is None else job.client_id == person_id
@@ -125,10 +125,10 @@ def _has_held_money(state: MarketState, person_id: str) -> bool:
 
 
 def check_not_reviewed(state: MarketState, person_id: str) -> None:
-    """Raise WrongState while an open review is about the person, or involves their decision or opinion.
+    """Raise WrongState if an open review is about the person, or involves their decision or opinion.
 
-    Otherwise, an erased reviewer could judge a review twice. Reviews of flagged reports continue under the
-    pseudonym: a flag that holds no pay has no consequences, so it must not delay an erasure.
+    Otherwise, an erased reviewer could judge the same review twice. Reviews of flagged reports continue under the
+    pseudonym, because a flag without held pay has no consequences and must not delay an erasure.
     """
     if person_id in state.standing.findings and Level(state.standing.findings[person_id].after) is Level.UNDER_REVIEW:
         raise WrongState("OPEN_REVIEW", "a review of this account is about to open: wait for its answer")

@@ -12,19 +12,19 @@ from dispatcher.market.state.rules import Context, decides
 from gig.v1 import people_service_pb2 as people_pb
 from gig.v1.people_service_pb2 import SetProfileRequest
 
-# How many spreadsheet column headings a profile remembers. The oldest are dropped.
+# The maximum number of spreadsheet column headings stored in a profile. The oldest are dropped first.
 MAX_COLUMNS = 200
 OPERATOR_FIELDS = ("roles", "clear_roles", "employment_status", "hourly_wage", "clear_hourly_wage")
 
 
 def get_profile(state: MarketState, person_id: str) -> people_pb.Profile:
-    """Return the profile of a person. It has only the id if nobody has set it."""
+    """Return a person's profile, which contains only their ID if it has never been set."""
     return state.people.profiles.get(person_id) or people_pb.Profile(person_id=person_id)
 
 
 @decides(SetProfileRequest)
 def set_profile(state: MarketState, request: SetProfileRequest, context: Context) -> str:
-    """Record the whole profile, with the fields of the request."""
+    """Merge the request's fields into the person's profile, and record the full result."""
     is_own = context.role in (Role.CLIENT, Role.COURIER)
     if is_own:
         for field, _ in request.ListFields():
@@ -38,7 +38,7 @@ def set_profile(state: MarketState, request: SetProfileRequest, context: Context
         profile.display_name = request.display_name.strip()
     if request.HasField("phone"):
         phone = request.phone.strip()
-        if not is_own and phone != profile.phone:  # the courier has agreed to share another number
+        if not is_own and phone != profile.phone:  # the courier's consent applied only to the old number
             profile.shares_phone = False
         profile.phone = phone
     if request.HasField("place"):

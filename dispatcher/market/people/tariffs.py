@@ -17,7 +17,7 @@ from gig.v1.policy_pb2 import Policy
 
 @decides(SetClientTariffRequest)
 def set_client_tariff(state: MarketState, request: SetClientTariffRequest, context: Context) -> str:
-    """Record the next version of a client's tariff, unless it equals the present one."""
+    """Record a new version of a client's tariff, unless the fares are unchanged."""
     client_id = request.client_id
     for index, fare in enumerate(request.fares):
         if fare.kind not in state.job_rules.rates:

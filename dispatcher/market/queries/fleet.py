@@ -1,4 +1,4 @@
-"""Query which couriers can serve a job, and what that means for its expected times."""
+"""Query which couriers can serve a job, and how that affects its ETAs."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from gig.v1 import job_pb2 as job_pb
 
 
 def suitable_couriers(market: Market, job_id: str, now_us: int) -> Ints:
-    """Return the numbers, ascending, of the couriers in a shift who are suitable for a job.
+    """Return the sorted numbers of the on-shift couriers who are suitable for a job.
 
     Raises:
         WrongState: The job has ended.
@@ -36,7 +36,7 @@ def suitable_couriers(market: Market, job_id: str, now_us: int) -> Ints:
 def bookings_without_vehicle(market: Market, now_us: int) -> list[job_pb.Job]:
     """Return the unreserved bookings for which no suitable courier is online.
 
-    A booking counts only when it is due soon, because a later shift may still serve it.
+    Only bookings that are due soon are included, because the others may still be served by a later shift.
     """
     state = market.state
     scheduled_ids = (job_id for job_id, due_us in state.scheduled.items() if due_us <= now_us + LATE_NOTICE_US)
@@ -56,12 +56,12 @@ def bookings_without_vehicle(market: Market, now_us: int) -> list[job_pb.Job]:
 def first_pickup_us(
     market: Market, job_id: str, positions: PositionDelta, stale_numbers: frozenset[int], now_us: int
 ) -> int | None:
-    """Return when the first suitable courier can pick up a quoted job, or None. Show it only to operators."""
+    """Return the earliest time a suitable courier could pick up a quoted job, or None. Show this only to operators."""
     return suitability.estimate_pickup_us(market.state, job_id, stale_numbers, positions, now_us)
 
 
 def arrival_after_pickup(market: Market, job: job_pb.Job, pickup_us: int | None) -> job_pb.ArrivalEstimate:
-    """Return a job's forecast, delayed as far as a pickup time requires. Without one, only the promise remains."""
+    """Return a job's forecast, pushed back to match a pickup time. If that is None, return only the promise."""
     if pickup_us is None:
         return job_pb.ArrivalEstimate(promise_time=job.arrival.promise_time, probability=job.arrival.probability)
 

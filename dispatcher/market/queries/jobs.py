@@ -44,17 +44,17 @@ from gig.v1.courier_service_pb2 import Meeting, PickupWait
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.snapshot_pb2 import InterruptedJob
 
-# The alert JobsWaitLong has the same limit.
+# The JobsWaitLong alert uses the same threshold.
 OVERDUE_US = 900 * SECOND
 
-# The desk learns that the courier of a pinned job is offline this long before the job's lead time.
+# If a pinned job's courier is offline, the desk is warned this long before the job is due to be queued.
 MISSING_NOTICE_US = 15 * 60 * SECOND
 
 # --- Jobs and offers
 
 
 def job(market: Market, job_id: str) -> job_pb.Job:
-    """Return a job. Raises NotFound."""
+    """Return a job by ID, or raise NotFound."""
     return market.state.job(job_id)
 
 
@@ -81,42 +81,42 @@ def check_open_jobs(market: Market, client_id: str, more: int) -> None:
 
 
 def visit(market: Market, stop: StopKey | job_pb.PlanStop) -> Visit:
-    """Return where and when a stop of a job is served."""
+    """Return the place and timing of one of a job's stops."""
     return market.state.visit(stop)
 
 
 def stop_code(market: Market, job: job_pb.Job, stop: job_pb.JobStop) -> str:
-    """Return the code for a stop, or "" if the courier needs none any more."""
+    """Return the proof code for a stop, or "" if the stop has none or no longer needs it."""
     return proofs.compute_stop_code(market.state, job, stop)
 
 
 def courier_for_recipient(
     market: Market, job: job_pb.Job, client_view: job_pb.JobCourier
 ) -> tracking_pb.TrackedCourier:
-    """Return what the person at a job's drop-off may know of its courier, whom the client sees as ``client_view``."""
+    """Return the courier details that a job's recipient may see, derived from the client's view (``client_view``)."""
     return disclosure.disclose_to_recipient(market.state, job, client_view)
 
 
 def jobs(market: Market) -> Mapping[str, job_pb.Job]:
-    """Return all jobs by their ids."""
+    """Return all jobs in memory, keyed by ID."""
     return market.state.jobs
 
 
 def waiting_jobs(market: Market) -> list[str]:
-    """Return the ids of the jobs that wait for an offer, in the order in which they joined the queue."""
+    """Return the IDs of the jobs waiting for an offer, in the order they were queued."""
     return list(market.state.queue)
 
 
 def unassigned_jobs(market: Market) -> list[str]:
-    """Return the ids of the jobs that wait for an offer, followed by those that are being offered."""
+    """Return the IDs of the jobs waiting for an offer, followed by those currently on offer."""
     offered_ids = (job.job_id for offer in market.state.offers.open.values() for job in offer.jobs)
     return list(dict.fromkeys([*market.state.queue, *offered_ids]))
 
 
 def due_us(market: Market, job: job_pb.Job) -> int:
-    """Return by when a job must make progress, market time in microseconds: the promised arrival.
+    """Return a job's deadline, as a market time in microseconds.
 
-    Without a promise, it is the end of the longest wait that the policy or the client allows.
+    This is the promised arrival or, without a promise, the end of the longest wait that the policy or client allows.
     """
     if job.HasField("promise_time"):
         return timestamp_us(job.promise_time)
@@ -127,9 +127,9 @@ def due_us(market: Market, job: job_pb.Job) -> int:
 
 
 def find_longest_waits(market: Market, count: int, before_us: int) -> list[tuple[int, str]]:
-    """Return the jobs that have waited longest for a courier: since when (market time, microseconds), and the id.
+    """Return (wait start, job ID) for the ``count`` jobs that have waited longest for a courier.
 
-    Only jobs that began to wait before ``before_us`` count. A planned job waits only once it is ready and due.
+    Only waits that started before ``before_us`` are included. A planned job's wait starts once it is ready and due.
     """
     planned = market.state.planning.planned
     wait_starts = []
@@ -144,7 +144,7 @@ def find_longest_waits(market: Market, count: int, before_us: int) -> list[tuple
 
 
 def count_overdue_jobs(market: Market, now_us: int) -> int:
-    """Count the jobs that have waited long for a courier, except those whose time windows let them wait longer."""
+    """Count the jobs that have waited over OVERDUE_US for a courier, unless their time windows allow a longer wait."""
     state = market.state
     jobs = (state.jobs[job_id] for job_id in unassigned_jobs(market))
     waiting = (job for job in jobs if due_pickup_us(job) + OVERDUE_US < now_us)
@@ -152,9 +152,9 @@ def count_overdue_jobs(market: Market, now_us: int) -> int:
 
 
 def unserved_bookings(market: Market, now_us: int) -> Iterator[tuple[job_pb.Job, int]]:
-    """Yield each booking that is due and that no courier has accepted, with the market time since when it is due.
+    """Yield each due booking that no courier has accepted, with the market time at which it became due.
 
-    Goods with a pickup time of their own are due only when their windows let them wait no longer.
+    A delivery with its own pickup time only becomes due when its time windows allow no further delay.
     """
     state = market.state
     for job_id in unassigned_jobs(market):
@@ -169,12 +169,12 @@ def unserved_bookings(market: Market, now_us: int) -> Iterator[tuple[job_pb.Job,
 
 
 def proposals(market: Market) -> Iterator[events_pb.Proposal]:
-    """Yield the choices of the last round that wait for an operator."""
+    """Yield the last round's proposals that are awaiting an operator's approval."""
     return iter_open_proposals(market.state)
 
 
 def unconfirmed_jobs(market: Market) -> Iterator[tuple[job_pb.Job, str]]:
-    """Yield the jobs that nobody has accepted yet, each with a courier who did not confirm its assignment."""
+    """Yield each unaccepted job whose assignment went unconfirmed, with the last courier who failed to confirm it."""
     for job_id, couriers in market.state.offers.exclusions.items():
         courier_ids = [courier_id for courier_id, exclusion in couriers.items() if exclusion.unconfirmed]
         if not courier_ids:
@@ -186,14 +186,14 @@ def unconfirmed_jobs(market: Market) -> Iterator[tuple[job_pb.Job, str]]:
 
 
 def planned_runs(market: Market) -> dict[int, events_pb.PlannedRun]:
-    """Return the plan of booked work, by the number of the courier. Do not change it."""
+    """Return the planned runs of booked work, keyed by courier number. Do not modify the result."""
     return market.state.planning.runs
 
 
 def planned_late_jobs(market: Market, now_us: int) -> list[job_pb.Job]:
-    """Return the waiting jobs that the plan cannot serve in time, the most urgent first.
+    """Return the waiting jobs that the plan cannot serve on time, most urgent first.
 
-    A job that fits into no run counts only when it is due soon, because a later shift may still serve it.
+    A job that does not fit into any run is included only if it is due soon, because a later shift may still serve it.
     """
     state = market.state
     late_jobs = []
@@ -206,7 +206,7 @@ def planned_late_jobs(market: Market, now_us: int) -> list[job_pb.Job]:
 
 
 def planned_tours(market: Market, count: int) -> Iterator[lists_pb.PlannedTour]:
-    """Yield at most ``count`` tours: the queued parcels that the plan lets a courier collect in one visit."""
+    """Yield up to ``count`` tours, each a set of queued parcels that a courier is planned to collect in one visit."""
     state = market.state
     tours = ((number, tour) for number, run in sorted(state.planning.runs.items()) for tour in _iter_tours(state, run))
 
@@ -219,7 +219,7 @@ def planned_tours(market: Market, count: int) -> Iterator[lists_pb.PlannedTour]:
 
 
 def _iter_tours(state: MarketState, run: events_pb.PlannedRun) -> Iterator[list[str]]:
-    """Yield the queued parcels whose pickups follow each other at one place, in the order of their drop-offs."""
+    """Yield groups of queued parcels with consecutive pickups at the same place, each in drop-off order."""
     last_positions = {job_id: position for position, job_id in enumerate(run.job_ids)}
 
     def find_shop(stop: tuple[str, int]) -> Point | None:
@@ -235,32 +235,32 @@ def _iter_tours(state: MarketState, run: events_pb.PlannedRun) -> Iterator[list[
 def evaluate_candidate(
     market: Market, job_id: str, courier_id: str, position: PositionUpdate | None, now_us: int
 ) -> lists_pb.Candidate:
-    """Return what would follow if a courier agreed to do a job now. Raises NotFound or WrongState about the job."""
+    """Predict the result of a courier accepting a job now. Raise NotFound or WrongState if the job is unavailable."""
     return assignments.evaluate_candidate(market.state, job_id, courier_id, position, now_us)
 
 
 def offers(market: Market) -> Mapping[str, offer_pb.Offer]:
-    """Return all open offers by their ids."""
+    """Return all open offers, keyed by ID."""
     return market.state.offers.open
 
 
 def is_open_offer(market: Market, offer_id: str) -> bool:
-    """Return whether a courier can still answer an offer, also one of a scheduled job."""
+    """Return whether an offer, including a reservation offer, can still be answered."""
     return offer_id in market.state.offers.open or offer_id in market.state.offers.for_reservations
 
 
 def reserved_jobs(market: Market, courier_id: str) -> list[job_pb.Job]:
-    """Return the scheduled jobs that a courier has reserved, by pickup time."""
+    """Return the scheduled jobs that a courier has reserved, sorted by pickup time."""
     return reservations.list_reserved_jobs(market.state, courier_id)
 
 
 def reservation_offers(market: Market, courier_id: str) -> list[offer_pb.Offer]:
-    """Return the open offers of scheduled jobs to a courier."""
+    """Return a courier's open reservation offers."""
     return [offer for offer in market.state.offers.for_reservations.values() if offer.courier_id == courier_id]
 
 
 def closed_offer(market: Market, offer_id: str) -> ClosedOffer | None:
-    """Return what became of an offer that was answered or withdrawn lately, or None."""
+    """Return the outcome of a recently closed offer, or None."""
     return market.state.offers.closed.get(offer_id)
 
 
@@ -268,27 +268,27 @@ def closed_offer(market: Market, offer_id: str) -> ClosedOffer | None:
 
 
 def find_series(market: Market, series_id: str) -> series_pb.JobSeries | None:
-    """Return a series that is active or ended lately, or None."""
+    """Return an active or recently ended series, or None."""
     return market.state.series.by_id.get(series_id)
 
 
 def client_series(market: Market, client_id: str) -> list[series_pb.JobSeries]:
-    """Return the series of a client that are active or ended lately, the oldest first."""
+    """Return a client's active and recently ended series, oldest first."""
     return market.state.series.list_for_client(client_id)
 
 
 def newest_series(market: Market, count: int) -> list[series_pb.JobSeries]:
-    """Return the newest series of all clients, the oldest of them first."""
+    """Return the ``count`` most recent series across all clients, oldest first."""
     return list(market.state.series.by_id.values())[-count:]
 
 
-# --- Problems for the operator
+# --- Problems that need an operator's attention
 
 
 class LatePickups:
     """Finds the jobs whose client may cancel for free because the courier is late for the pickup."""
 
-    # A live ETA is expensive. Even a courier who drives away loses no more than about this many seconds per second.
+    # Live ETAs are expensive. Even if a courier drives away, their delay grows by at most about this much per second.
     MAX_DELAY_RATE = 5
 
     def __init__(self) -> None:
@@ -296,7 +296,7 @@ class LatePickups:
         self._late_since_us: dict[str, int] = {}
 
     def find(self, market: Market, job_ids: Iterable[str], now_us: int) -> Mapping[str, int]:
-        """Return when each late job was first found. Skip jobs that cannot have become late since their last check."""
+        """Map each late job to when it was first found late, skipping jobs that cannot have become late yet."""
         earlier_us = self._late_since_us
         self._late_since_us = {}
         state = market.state
@@ -318,28 +318,28 @@ class LatePickups:
 
 
 def stuck_jobs(market: Market, unreachable: waits.UnreachableJobs, now_us: int) -> Iterator[waits.StuckJob]:
-    """Yield the jobs that are stuck, each with a sentence for the operator."""
+    """Yield the stuck jobs, each with an explanation for the operator."""
     return waits.find_stuck_jobs(market.state, unreachable, now_us)
 
 
 def lost_jobs(market: Market) -> Iterator[lost_contact.LostJob]:
-    """Yield the picked-up jobs of couriers whose phones are silent."""
+    """Yield the picked-up jobs of couriers whose phones have stopped reporting."""
     for courier_id in market.state.silent:
         yield from lost_contact.find_lost_jobs(market.state, courier_id)
 
 
 def describe_lost_job(market: Market, lost_job: lost_contact.LostJob, now_us: int) -> str:
-    """Return what happens to a job after lost contact with its courier, and what the operator can do."""
+    """Describe what will happen to a job whose courier is unreachable, and what the operator can do about it."""
     return lost_contact.describe_lost_job(market.state, lost_job, now_us)
 
 
 def late_reports(market: Market) -> Iterable[InterruptedJob]:
-    """Return the reports that wait for an operator, for each job and courier."""
+    """Return the late reports awaiting an operator's decision, grouped by job and courier."""
     return market.state.incidents.reported_late.values()
 
 
 def has_late_report(market: Market, job_id: str, courier_id: str) -> bool:
-    """Return whether a report of a courier about a job waits for an operator."""
+    """Return whether a courier's late report on a job is awaiting an operator's decision."""
     return (job_id, courier_id) in market.state.incidents.reported_late
 
 
@@ -349,7 +349,7 @@ def cash_differences(market: Market) -> Iterable[events_pb.CashReported]:
 
 
 def setbacks(market: Market) -> Iterator[events_pb.StopReported]:
-    """Yield the open setbacks: a booking expired, a job was given back, or nobody was at a stop that is not served."""
+    """Yield the unresolved setbacks: expired bookings, jobs handed back, and unserved stops where nobody was there."""
     for setback in market.state.incidents.setbacks.values():
         job = market.state.jobs.get(setback.job_id, job_pb.Job())
         attempt_states = {find_latest_attempt(job, stop).state for stop in job.stops if stop.nobody_there}
@@ -358,7 +358,7 @@ def setbacks(market: Market) -> Iterator[events_pb.StopReported]:
 
 
 def long_stays(market: Market, by_us: int) -> Iterator[tuple[job_pb.Job, int]]:
-    """Yield each job whose courier is at a stop that they should have left by ``by_us``, with the time of arrival."""
+    """Yield each job whose courier is still at a stop they should have left by ``by_us``, with their arrival time."""
     state = market.state
     for stop in find_overdue_stops(state, by_us).values():
         since_us = arrived_us(state, stop)
@@ -367,10 +367,10 @@ def long_stays(market: Market, by_us: int) -> Iterator[tuple[job_pb.Job, int]]:
 
 
 def awaiting_jobs(market: Market, now_us: int, stale_numbers: Container[int] = ()) -> Iterator[tuple[job_pb.Job, int]]:
-    """Yield the jobs that wait for the courier to whom they are pinned, each with the market time since when.
+    """Yield the jobs that are waiting for their pinned courier, each with the market time at which the wait started.
 
-    A job waits if it has left the queue for its courier, if they are missing shortly before they must leave, or if it
-    is overdue. A courier is missing while offline, and while rounds leave them out because their position is stale.
+    A job is waiting if it was taken from the queue for its courier, if the courier is missing shortly before departure,
+    or if it is overdue. A courier counts as missing while offline or excluded from rounds due to a stale position.
     """
     state = market.state
     offered_ids = (offer.jobs[0].job_id for offer in state.offers.for_reservations.values())
@@ -397,21 +397,21 @@ def prepare_run(
     now_us: int,
     more_job_ids: Iterable[str] = (),
 ) -> Callable[[], Plan]:
-    """Return a function that plans a courier's run for a local day: accepted jobs, pinned ones and ``more_job_ids``.
+    """Return a function that plans a courier's run for a local day: accepted jobs, pinned jobs and ``more_job_ids``.
 
-    The function searches, so call it in a thread, and not for every courier or on every update.
+    The function runs an expensive search. Call it in a thread, and not for every courier or on every update.
     """
     job_ids = chain(market.state.reserved.get(courier_id, ()), more_job_ids)
     return runs.prepare_day(market.state, courier_id, job_ids, day, position, now_us)
 
 
 def run_day(market: Market, job_id: str, now_us: int) -> date:
-    """Return the local day in whose run a job is."""
+    """Return the local date of the run that a job belongs to."""
     return runs.find_run_day(market.state, market.state.job(job_id), now_us)
 
 
 def planned_job_ids(market: Market, courier_id: str) -> list[str]:
-    """Return the jobs without a courier that the plan has for this one."""
+    """Return the IDs of the unassigned, unreserved jobs that are planned for a courier."""
     state = market.state
     number = state.courier_index.get(courier_id)
     jobs = (
@@ -422,7 +422,7 @@ def planned_job_ids(market: Market, courier_id: str) -> list[str]:
 
 
 def pickup_waits(market: Market, courier_id: str) -> Iterator[PickupWait]:
-    """Yield the limits of the wait at each pickup at which a courier has arrived."""
+    """Yield the free-wait and no-show deadlines for each pickup at which a courier is waiting."""
     state = market.state
     for job_id in state.couriers[courier_id].job_ids:
         held_job = state.jobs[job_id]
@@ -437,5 +437,5 @@ def pickup_waits(market: Market, courier_id: str) -> Iterator[PickupWait]:
 
 
 def meetings(market: Market, courier_id: str) -> Iterator[Meeting]:
-    """Yield the handovers of goods that a courier still has to make or to receive."""
+    """Yield a courier's pending handovers, whether they are giving or receiving the goods."""
     return handovers.find_meetings(market.state, courier_id)

@@ -22,7 +22,7 @@ _TRIP_END_STEPS = (courier_pb.PROGRESS_STEP_PICKED_UP, courier_pb.PROGRESS_STEP_
 
 
 def extract_trips(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
-    """Return the trips that consist only of driving, in order of completion, and the market after the last event.
+    """Return the driving-only trips in order of completion, and the market as of the last event.
 
     Raises:
         DamagedLog: An event cannot be applied.
@@ -31,7 +31,7 @@ def extract_trips(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
     direct_ids: set[str] = set()
     rows: dict[str, tuple[float, ...]] = {}
     for event in events:
-        # Also drop trips that are already complete: a completion is flagged by a later event.
+        # Drop completed trips too, because a completion can be flagged by a later event.
         for job_id in _find_disturbed_jobs(market.state, event):
             direct_ids.discard(job_id)
             rows.pop(job_id, None)
@@ -65,7 +65,7 @@ def extract_trips(events: Iterable[events_pb.Event]) -> tuple[Trips, Market]:
 
 
 def _drives_directly(state: MarketState, pickup: events_pb.JobPickedUp) -> bool:
-    """Return whether the courier only drives from a timed pickup to the drop-off: no other stop, service or window."""
+    """Return whether a timed pickup leads straight to the drop-off, with no other stops, service time or windows."""
     job = state.job(pickup.job_id)
     if not is_timed(pickup) or len(state.couriers[job.courier_id].plan) > 1:
         return False
@@ -77,7 +77,7 @@ def _drives_directly(state: MarketState, pickup: events_pb.JobPickedUp) -> bool:
 
 
 def _find_disturbed_jobs(state: MarketState, event: events_pb.Event) -> Iterator[str]:
-    """Yield the ids of the jobs whose trip an event interrupts, or whose times it makes doubtful."""
+    """Yield the IDs of the jobs whose trips this event interrupts or whose timings it makes unreliable."""
     match event.WhichOneof("body"):
         case "offer_answered" if event.offer_answered.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED:
             courier = state.couriers.get(event.offer_answered.courier_id)
@@ -92,7 +92,7 @@ def _find_disturbed_jobs(state: MarketState, event: events_pb.Event) -> Iterator
 
 
 def _build_row(state: MarketState, job_id: str, end_us: int) -> tuple[float, ...]:
-    """Return a trip's four coordinates, departure, duration and road profile, without the wait at its drop-off.
+    """Return a trip's four coordinates, departure time, duration and road profile, excluding any drop-off wait.
 
     The duration is divided by the courier's pace, so that walkers do not make cars seem slow.
     """

@@ -41,12 +41,12 @@ from ratings.book import RatingBook, ScoreRules
 
 
 def profile(market: Market, person_id: str) -> people_pb.Profile:
-    """Return the profile of a person. It has only the id if nobody has set it."""
+    """Return a person's profile, which contains only their ID if it has never been set."""
     return get_profile(market.state, person_id)
 
 
 def profiles(market: Market) -> Mapping[str, people_pb.Profile]:
-    """Return all profiles by the ids of their people."""
+    """Return all profiles, keyed by person ID."""
     return market.state.people.profiles
 
 
@@ -54,7 +54,7 @@ def profiles(market: Market) -> Mapping[str, people_pb.Profile]:
 
 
 def client_limit_status(market: Market, client_id: str) -> operations_pb.ClientLimitStatus:
-    """Return the limits of a client. An unknown client has those of the policy."""
+    """Return a client's limits and open job count. Unknown clients get the policy's default limits."""
     state = market.state
     return operations_pb.ClientLimitStatus(
         client_id=client_id,
@@ -65,7 +65,7 @@ def client_limit_status(market: Market, client_id: str) -> operations_pb.ClientL
 
 
 def client_tariff(market: Market, client_id: str) -> transparency_pb.ClientTariff:
-    """Return the present tariff of a client. It has no fares if those of the policy apply."""
+    """Return a client's current tariff. Its fares are empty if the policy's fares apply."""
     return market.state.people.client_tariff(client_id)
 
 
@@ -73,17 +73,17 @@ def client_tariff(market: Market, client_id: str) -> transparency_pb.ClientTarif
 
 
 def courier(market: Market, courier_id: str) -> courier_pb.Courier:
-    """Return a courier. Raises NotFound."""
+    """Return a courier by ID, or raise NotFound."""
     return market.state.courier(courier_id)
 
 
 def couriers(market: Market) -> Mapping[str, courier_pb.Courier]:
-    """Return all couriers by their ids."""
+    """Return all couriers, keyed by ID."""
     return market.state.couriers
 
 
 def courier_number(market: Market, courier_id: str) -> int:
-    """Return the number of a courier. Raises NotFound."""
+    """Return a courier's number, or raise NotFound."""
     number = market.state.courier_index.get(courier_id)
     if number is None:
         raise NotFound("courier", courier_id)
@@ -91,70 +91,70 @@ def courier_number(market: Market, courier_id: str) -> int:
 
 
 def numbers_by_id(market: Market) -> Mapping[str, int]:
-    """Return the numbers of all couriers, by their ids."""
+    """Return a mapping from courier ID to courier number."""
     return market.state.courier_index
 
 
 def courier_numbers(market: Market, courier_ids: Collection[str]) -> Ints:
-    """Return the numbers of known couriers, in the order of their ids."""
+    """Convert courier IDs to numbers, preserving their order. All couriers must be known."""
     return np.fromiter(map(market.state.courier_index.__getitem__, courier_ids), np.int64, len(courier_ids))
 
 
 def courier_id(market: Market, number: int) -> str:
-    """Return the id of the courier with a number; empty if nobody has it."""
+    """Return the ID of the courier with the given number, or "" if there is none."""
     ids = market.state.columns.ids
     return ids[number] if number < len(ids) else ""
 
 
 def courier_ids(market: Market, numbers: Ints) -> list[str]:
-    """Return the ids of the couriers with these numbers, in their order."""
+    """Convert courier numbers to IDs, preserving their order."""
     ids = market.state.columns.ids
     return [ids[number] for number in numbers.tolist()]
 
 
 def online_couriers(market: Market) -> Ints:
-    """Return the numbers, ascending, of couriers online who are not ending their shift."""
+    """Return the sorted numbers of the online couriers who are not ending their shift."""
     return market.state.columns.online_numbers()
 
 
 def open_advice(market: Market, courier_id: str) -> courier_pb.Nudge | None:
-    """Return a courier's advice on where to wait, or None."""
+    """Return the advice a courier was given on where to wait, or None."""
     return market.state.nudges.advice.get(courier_id)
 
 
 def free_couriers(market: Market) -> Ints:
-    """Return the numbers, ascending, of couriers who are free for an offer."""
+    """Return the sorted numbers of the couriers who are available for an offer."""
     return market.state.columns.available_numbers()
 
 
 def online_since_us(market: Market, numbers: Ints) -> Ints:
-    """Return when each courier's last shift began: market times in microseconds, shape (n,)."""
+    """Return the start of each courier's latest shift, as market times in microseconds, shape (n,)."""
     return market.state.columns.online_us[numbers]
 
 
 def free_since_us(market: Market, numbers: Ints) -> Ints:
-    """Return since when each courier is free: market times in microseconds, shape (n,)."""
+    """Return when each courier became free, as market times in microseconds, shape (n,)."""
     return market.state.columns.free_us[numbers]
 
 
 def is_free(market: Market, courier_id: str) -> bool:
-    """Return whether a known courier is free for an offer."""
+    """Return whether a courier is available for an offer. The courier must be known."""
     return bool(market.state.columns.available[market.state.courier_index[courier_id]])
 
 
 def logged_positions_e7(market: Market, numbers: Ints) -> tuple[Ints, Ints]:
-    """Return the latitudes and longitudes that are on the log, in fixed-point degrees, shape (n,) each."""
+    """Return the couriers' logged latitudes and longitudes in fixed-point degrees, each of shape (n,)."""
     columns = market.state.columns
     return columns.latitude_e7[numbers], columns.longitude_e7[numbers]
 
 
 def logged_position_times_us(market: Market, numbers: Ints) -> Ints:
-    """Return when each courier is at the position on the log: market times in microseconds, 0 if unknown."""
+    """Return the time of each courier's logged position, as a market time in microseconds, or 0 if unknown."""
     return market.state.columns.position_us[numbers]
 
 
 def positions_of_round(market: Market, body: events_pb.RoundSettled) -> PositionDelta:
-    """Return the live positions that a round used. The market must be as it was when the round was opened."""
+    """Return the live positions that a round used. The market must be in its state from when the round was opened."""
     return market.state.columns.decode_delta(body)
 
 
@@ -163,9 +163,9 @@ def position_delta(market: Market, numbers: Ints, latitude_e7: Ints, longitude_e
 
     Args:
         market: The market.
-        numbers: The numbers of the couriers, shape (n,).
-        latitude_e7: Their latitudes now, in fixed-point degrees, shape (n,).
-        longitude_e7: Their longitudes now, in the same form.
+        numbers: The courier numbers, shape (n,).
+        latitude_e7: Their current latitudes, in fixed-point degrees, shape (n,).
+        longitude_e7: Their current longitudes, in the same format.
     """
     logged_latitude, logged_longitude = logged_positions_e7(market, numbers)
     differs = np.flatnonzero((latitude_e7 != logged_latitude) | (longitude_e7 != logged_longitude))
@@ -176,23 +176,23 @@ def position_delta(market: Market, numbers: Ints, latitude_e7: Ints, longitude_e
 
 
 def account(market: Market, person_id: str) -> Account:
-    """Return the standing of a person; someone unknown is in good standing."""
+    """Return a person's account standing. Unknown people are in good standing."""
     return market.state.standing.account(person_id)
 
 
 def rating_book(market: Market, person_id: str) -> RatingBook:
-    """Return the book that holds a person's ratings: the couriers' book if the person was ever online."""
+    """Return the rating book for a person, which is the couriers' book if they have ever been online."""
     return market.state.get_rating_book(person_id)
 
 
 def hidden_rating(market: Market, job_id: str) -> rating_pb.Rating | None:
-    """Return a copy of the rating of a job that only its author may see yet, or None."""
+    """Return a copy of a job's hidden rating, which only its author may see so far, or None."""
     hidden = market.state.ratings.find_hidden(job_id)
     return None if hidden is None else hidden.rating
 
 
 def hidden_ratings_by(market: Market, rater_id: str) -> list[rating_pb.Rating]:
-    """Return copies of the hidden ratings that a person gave, in the order in which they were given."""
+    """Return copies of the hidden ratings that a person has given, oldest first."""
     encoded_id = rater_id.encode()
     # Searching the bytes is much faster than parsing every rating.
     candidates = (serialized for serialized in market.state.ratings.hidden.values() if encoded_id in serialized)
@@ -201,17 +201,17 @@ def hidden_ratings_by(market: Market, rater_id: str) -> list[rating_pb.Rating]:
 
 
 def score_rules(market: Market) -> ScoreRules:
-    """Return how the policy turns ratings into scores."""
+    """Return the policy's rules for turning ratings into scores."""
     return market.state.parameters.score_rules
 
 
 def reviews(market: Market) -> Mapping[str, transparency_pb.Review]:
-    """Return the reviews that wait for a human, by their ids, in the order in which they were opened."""
+    """Return the open reviews keyed by ID, oldest first."""
     return market.state.reviews.open
 
 
 def held_pay(market: Market, courier_id: str, job_id: str = "") -> int:
-    """Return the minor units that open reviews hold for a courier: for one job, or in all."""
+    """Return a courier's pay held by open reviews, in minor units, either for one job or in total."""
     amount = 0
     for review in market.state.reviews.open.values():
         if review.subject_id == courier_id and job_id in ("", review.job_id):
@@ -220,7 +220,7 @@ def held_pay(market: Market, courier_id: str, job_id: str = "") -> int:
 
 
 def blocked_with(market: Market, person_id: str) -> list[str]:
-    """Return the couriers and clients with whom a person is never matched. Clients' ids are hidden."""
+    """Return the couriers and clients that a person is never matched with. Client IDs are masked."""
     state = market.state
     names = market.state.standing.get_names(person_id)
     client_count = sum(not couriers.isdisjoint(names) for couriers in state.standing.blocked.values())
@@ -229,23 +229,23 @@ def blocked_with(market: Market, person_id: str) -> list[str]:
 
 
 def former_names(market: Market, person_id: str) -> list[str]:
-    """Return the pseudonyms whose sanctions and blocks apply to a person, the newest first."""
+    """Return the pseudonyms whose sanctions and blocks apply to a person, newest first."""
     return market.state.standing.former_names.get_pseudonyms(person_id)
 
 
 def completed_erasure(market: Market, pseudonym: str) -> int | None:
-    """Return how many events an erasure rewrote, or None if it was not completed lately."""
+    """Return how many events an erasure rewrote, or None unless it was completed recently."""
     erasure = market.state.erasures.completed.get(pseudonym)
     return None if erasure is None else erasure[0]
 
 
 def find_admission(market: Market, courier_id: str) -> courier_pb.Admission | None:
-    """Return the admission of a courier, or None."""
+    """Return a courier's admission, or None."""
     return market.state.people.admissions.get(courier_id)
 
 
 def new_couriers(market: Market) -> dict[str, int]:
-    """Return the people who are admitted or listed as couriers and were never online, each with an index for paging."""
+    """Return the admitted or listed couriers who have never been online, each mapped to a pagination index."""
     state = market.state
     listed_ids = (person_id for person_id, profile in state.people.profiles.items() if Role.COURIER in profile.roles)
     person_ids = dict.fromkeys([*state.people.admissions, *listed_ids])
@@ -253,17 +253,17 @@ def new_couriers(market: Market) -> dict[str, int]:
 
 
 def admission_problems(market: Market, courier_id: str, now_us: int) -> list[str]:
-    """Return why a courier cannot go online: a sentence for each missing or expired document."""
+    """Return the reasons a courier cannot go online, one sentence per missing or expired document."""
     return list(courier_state.iter_admission_problems(market.state.policy, find_admission(market, courier_id), now_us))
 
 
 def check_erasable(market: Market, person_id: str) -> None:
-    """Raise WrongState while a person is online, or has an unfinished job, an active series or an open review."""
+    """Raise WrongState if a person is online or has an unfinished job, active series, open account or open review."""
     personal_data.check_erasable(market.state, person_id)
 
 
 def check_not_reviewed(market: Market, person_id: str) -> None:
-    """Raise WrongState while an open review is about the person, or involves their decision or opinion."""
+    """Raise WrongState if an open review is about the person, or involves their decision or opinion."""
     personal_data.check_not_reviewed(market.state, person_id)
 
 
@@ -271,12 +271,12 @@ def check_not_reviewed(market: Market, person_id: str) -> None:
 
 
 def open_accounts(market: Market) -> Mapping[str, Mapping[types_pb.Account.ValueType, types_pb.AccountBalance]]:
-    """Return the accounts whose balance is not 0, by person and account."""
+    """Return the accounts with a non-zero balance, keyed by person ID and then by account."""
     return market.state.payments.balances
 
 
 def balance(market: Market, person_id: str) -> types_pb.PersonBalance:
-    """Return a copy of what a person owes or is owed, with their postponed erasure. An unknown person owes nothing."""
+    """Return a copy of a person's balance, including any postponed erasure. Unknown people have a zero balance."""
     state = market.state
     person_balance = types_pb.PersonBalance(
         person_id=person_id, accounts=get_open_accounts(state.payments.balances, person_id)
@@ -305,48 +305,48 @@ def balance(market: Market, person_id: str) -> types_pb.PersonBalance:
 
 
 def postponed_erasures(market: Market) -> Collection[str]:
-    """Return the ids of the people whose request for erasure is not carried out yet."""
+    """Return the IDs of the people whose erasure requests are still pending."""
     return market.state.erasures.postponed.keys()
 
 
 def hourly_couriers(market: Market) -> list[courier_pb.Courier]:
-    """Return the couriers whose present or last shift is paid by the hour."""
+    """Return the couriers whose current or most recent shift is paid by the hour."""
     columns = market.state.columns
     return [market.state.couriers[columns.ids[number]] for number in sorted(columns.hourly)]
 
 
 def couriers_keeping_goods(market: Market) -> list[courier_pb.Courier]:
-    """Return the couriers who are offline and still have jobs."""
+    """Return the couriers who are offline but still have jobs."""
     columns = market.state.columns
     numbers = np.flatnonzero((columns.end_us != 0) & (columns.jobs == 0))
     return [market.state.couriers[courier_id] for courier_id in courier_ids(market, numbers)]
 
 
 def couriers_on_break(market: Market) -> list[str]:
-    """Return the ids of the couriers who are on a break."""
+    """Return the IDs of the couriers who are on a break."""
     return courier_ids(market, np.flatnonzero(market.state.columns.on_break))
 
 
 def quiet_since_us(market: Market, courier_id: str, now_us: int) -> int:
-    """Return the last sign of work in a running shift by the hour if it is too old, or else 0. In market time."""
+    """Return the market time of an online hourly courier's last activity if they have gone quiet, otherwise 0."""
     if not (market.state.is_online(courier_id) and market.state.is_hourly(courier_id)):
         return 0
     return courier_state.find_quiet_start_s(market.state.couriers[courier_id], now_us // SECOND) * SECOND
 
 
 def couriers_in_shift(market: Market) -> Ints:
-    """Return the numbers, ascending, of all couriers in a shift, also those who can get no offer now."""
+    """Return the sorted numbers of all on-shift couriers, including those who cannot currently receive an offer."""
     columns = market.state.columns
     return np.flatnonzero(columns.available | columns.has_offer | columns.jobs | columns.on_break)
 
 
 def is_paid_by_hour(market: Market, courier_id: str) -> bool:
-    """Return whether a courier's present or next shift is paid by the hour."""
+    """Return whether a courier's current or next shift is paid by the hour."""
     return market.state.will_be_hourly(courier_id)
 
 
 def policy_for(market: Market, person_id: str, policy: policy_pb.Policy | None = None) -> policy_pb.Policy:
-    """Return a copy of a policy, or of the one in force, with the wage of a person's next shift."""
+    """Return a copy of a policy (by default, the current one) with the hourly wage for a person's next shift."""
     own_policy = copy_message(policy or market.state.policy)
     own_policy.employment.hourly_wage = market.state.next_hourly_wage(person_id, policy)
     return own_policy
@@ -355,8 +355,8 @@ def policy_for(market: Market, person_id: str, policy: policy_pb.Policy | None =
 def accepts_positions(market: Market, courier_id: str) -> bool:
     """Return whether the market accepts a courier's position updates.
 
-    It does while they work, and for a while after they lost a job because their phone was silent. Positions are then
-    evidence for a late report.
+    Updates are accepted while the courier is working, and for a while after they lose a job because their phone went
+    silent. In that case, the positions serve as evidence for a late report.
     """
     state = market.state
     courier = market.state.couriers.get(courier_id)
@@ -365,7 +365,7 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
     if courier.state != courier_pb.COURIER_STATE_OFFLINE:
         return not courier.HasField("break_start_time")
 
-    # Ignore jobs that were lost before the last shift began: the courier has since gone offline by choice.
+    # Ignore jobs lost before the latest shift started, because the courier has since gone offline by choice.
     since_us = max(timestamp_us(courier.online_time), state.time_us - LATE_REPORT_US)
     interrupted_jobs = (*state.incidents.interrupted.values(), *state.incidents.reported_late.values())
     return any(
@@ -375,7 +375,7 @@ def accepts_positions(market: Market, courier_id: str) -> bool:
 
 
 def works_since(market: Market, courier_id: str, time_us: int) -> bool:
-    """Return whether a courier is online, and has been since a market time."""
+    """Return whether a courier has been online without a break since the given market time."""
     courier = market.state.couriers.get(courier_id)
     if courier is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
         return False
@@ -384,27 +384,27 @@ def works_since(market: Market, courier_id: str, time_us: int) -> bool:
     return timestamp_us(courier.online_time) <= time_us
 
 
-# --- Devices. Their times are wall-clock times in microseconds.
+# --- Devices (times are wall-clock times in microseconds)
 
 
 def find_device(market: Market, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
-    """Return an open invitation or invited device with the hashes of its tokens, or None."""
+    """Return an open invitation or invited device with its token hashes, or None."""
     return access.find_device(market.state, device_id, wall_us)
 
 
 def devices(market: Market, person_id: str, wall_us: int) -> list[access_pb.Device]:
-    """Return a person's open invitations and invited devices, the oldest first."""
+    """Return a person's open invitations, invited devices and keys, oldest first."""
     return access.get_devices(market.state, person_id, wall_us)
 
 
 def is_tracker(market: Market, device_id: str) -> bool:
-    """Return whether a device is a courier's tracker app, which sends positions and shows nothing."""
+    """Return whether a device is a courier's tracker app, which only sends positions."""
     record = market.state.access.devices.get(device_id)
     return record is not None and record.device.kind == access_pb.DEVICE_KIND_TRACKER_KEY
 
 
 def has_invited_device(market: Market, role: Role, wall_us: int) -> bool:
-    """Return whether anybody has signed in with a role by an invitation, on a device that still works."""
+    """Return whether anyone with this role has redeemed an invitation on a device that is still valid."""
     for device_id in market.state.access.devices:
         record = access.find_device(market.state, device_id, wall_us)
         if record and record.device.kind == access_pb.DEVICE_KIND_INVITED and role in record.device.roles:
@@ -413,5 +413,5 @@ def has_invited_device(market: Market, role: Role, wall_us: int) -> bool:
 
 
 def is_signed_out(market: Market, person_id: str, device_id: str, signed_in_us: int, is_stated: bool) -> bool:
-    """Return whether the market refuses the tokens of a device, on which the person signed in at that time."""
+    """Return whether a sign-out invalidates the tokens of a device that signed in at ``signed_in_us``."""
     return access.is_signed_out(market.state, person_id, device_id, signed_in_us, is_stated)

@@ -19,62 +19,62 @@ from gig.v1 import types_pb2 as types_pb
 
 
 def policy(market: Market) -> policy_pb.Policy:
-    """Return the policy in force; version 0 before the market is opened."""
+    """Return the current policy. Its version is 0 until the market is opened."""
     return market.state.policy
 
 
 def time_zone(market: Market) -> ZoneInfo:
-    """Return the time zone in which people read the market's times."""
+    """Return the market's local time zone."""
     return market.state.time_zone
 
 
 def announced_policy(market: Market) -> oversight_pb.AnnouncedPolicy | None:
-    """Return the policy that comes into force next, or None."""
+    """Return the announced policy that will take effect next, or None."""
     return market.state.policy_history.announced
 
 
 def fare_tariff(market: Market, job: job_pb.Job) -> policy_pb.Tariff | None:
-    """Return the tariff by which the client pays for a job, or None if the policy has none for its kind."""
+    """Return the tariff that the client is charged for a job, or None if the policy has none for this kind of job."""
     return market.state.fare_tariff(job)
 
 
 def zones(market: Market) -> ZoneSet:
-    """Return the zones in force."""
+    """Return the current zones."""
     return market.state.zones
 
 
 def zones_version(market: Market) -> int:
-    """Return the version of the zones in force: the sequence number of their event; 0 without zones."""
+    """Return the sequence number of the event that set the current zones, or 0 if there are none."""
     return market.state.zones_sequence
 
 
 def used_roads(market: Market) -> bool:
-    """Return whether the log says that the market has a table of roads, or has priced a recent job on roads."""
+    """Return whether, according to the log, the market has a travel-time table or priced a recent job by road."""
     return bool(market.state.roads_digest) or any(job.trip_source for job in market.state.jobs.values())
 
 
 def restore_gap(market: Market) -> tuple[int, int] | None:
-    """Return the start and the end of the time whose work the latest restore has lost, in microseconds."""
+    """Return the start and end of the period lost in the latest restore, in microseconds, or None."""
     return market.state.outages.restore_gap
 
 
 def zones_geojson(market: Market) -> str:
-    """Return the GeoJSON document of the zones in force; empty without zones."""
+    """Return the current zones as a GeoJSON document, or "" if there are none."""
     return market.state.zones_geojson
 
 
 def pauses(market: Market, now_us: int) -> list[types_pb.IntakePause]:
-    """Return the zones in which the market accepts no new jobs now."""
+    """Return the active intake pauses, each of which stops new jobs in a zone."""
     return [pause for pause in market.state.pauses.values() if now_us < timestamp_us(pause.until_time)]
 
 
 def zone_pause(market: Market, zone: str) -> types_pb.IntakePause | None:
-    """Return the latest pause of a zone, unless an operator has ended it."""
+    """Return a zone's latest pause, or None if there is none or an operator has lifted it."""
     return market.state.pauses.get(zone)
 
 
 def find_pause(market: Market, pickup: types_pb.Position, now_us: int) -> types_pb.IntakePause | None:
-    """Return why the market accepts no new jobs at a pickup now, or None if it does."""
+    """Return the pause that currently blocks new jobs at a pickup, or None."""
     return checks.find_pause(market.state, pickup, now_us)
 
 
@@ -84,12 +84,12 @@ def has_surge(market: Market) -> bool:
 
 
 def surge(market: Market) -> SurgeField:
-    """Return the surge multipliers of the last tick, by H3 cell."""
+    """Return the surge multipliers from the latest tick, by H3 cell."""
     return market.state.surge.grid
 
 
 def surging_cells(market: Market, courier_id: str = "") -> dict[int, int]:
-    """Return the highest multiplier by cell, unless it is 100 %: of all jobs, or of those that a courier can take."""
+    """Return each surging cell's highest multiplier across all job kinds, or only those that a courier can take."""
     field = market.state.surge.grid
     kinds = find_job_kinds(market.state, courier_id) if courier_id else KINDS
     if not kinds or not field.surging:
@@ -101,15 +101,15 @@ def surging_cells(market: Market, courier_id: str = "") -> dict[int, int]:
 
 
 def travel(market: Market) -> TravelTime:
-    """Return the travel-time model of the policy in force."""
+    """Return the current policy's travel-time model."""
     return market.state.travel
 
 
 def forecast(market: Market, request: oversight_pb.GetForecastRequest, now_us: int) -> oversight_pb.GetForecastResponse:
-    """Return the jobs and couriers of the next week. Raises NotFound for an unknown area."""
+    """Forecast the number of jobs and couriers for the next week. Raise NotFound if the area is unknown."""
     return forecast_week(market.state, request, now_us)
 
 
 def resolve_goods(market: Market, client_id: str, spec: job_pb.JobSpec) -> types_pb.Goods.ValueType:
-    """Return the goods of a delivery in this market. Without tours, a parcel travels as express."""
+    """Return a delivery's goods type in this market. If tours are disabled, parcels are treated as express."""
     return checks.resolve_goods(market.state, client_id, spec)

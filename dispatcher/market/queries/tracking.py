@@ -32,19 +32,19 @@ from gig.v1 import types_pb2 as types_pb
 
 # ETAs are rounded to ETA_STEP_US while the position is exact, and to COARSE_STEP_US while it is coarse.
 COARSE_STEP_US = 60 * SECOND
-# An ETA that changes by more than this is sent at once.
+# An ETA that changes by more than this is sent immediately.
 ETA_TOLERANCE_US = 30 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
 class ShownCourier:
-    """The client's view of a job's courier. ``times_us`` holds the ETAs before they are rounded, by stop."""
+    """The client's view of a job's courier. ``times_us`` contains the unrounded ETAs, keyed by stop."""
 
     courier: job_pb.JobCourier
     times_us: dict[StopKey, int]
 
     def differs(self, other: ShownCourier) -> bool:
-        """Return whether a client would see a difference, apart from the time of the position."""
+        """Return whether a client would see any difference other than the position's timestamp."""
         ours = self.courier
         theirs = other.courier
         return (
@@ -60,38 +60,38 @@ class ShownCourier:
         )
 
     def is_rescheduled(self, other: ShownCourier) -> bool:
-        """Return whether an ETA differs by more than ETA_TOLERANCE_US."""
+        """Return whether any ETA differs by more than ETA_TOLERANCE_US."""
         return any(
             abs(at_us - other.times_us.get(stop, at_us)) > ETA_TOLERANCE_US for stop, at_us in self.times_us.items()
         )
 
 
 def traffic_factors(market: Market, now_us: int) -> dict[types_pb.VehicleType.ValueType, float]:
-    """Return the learned factor on modelled travel times, by vehicle type."""
+    """Return the learned multiplier on modelled travel times for each vehicle type."""
     learned = market.state.learned.traffic if market.state.policy.travel.learn_traffic else {}
     return {vehicle_type: traffic.get_factor(now_us) for vehicle_type, traffic in learned.items()}
 
 
 class JobCouriers:
-    """Computes what clients see of their couriers.
+    """Computes each client's view of their courier.
 
     Args:
-        market: Returns the market that is in memory now.
-        index: The live positions of couriers.
-        trail: Returns the recent positions of the courier with a number.
+        market: Returns the current in-memory market.
+        index: The couriers' live positions.
+        trail: Returns a courier's recent positions, given their number.
     """
 
     def __init__(self, market: Callable[[], Market], index: LiveIndex, trail: Callable[[int], Sightings]) -> None:
         self._market = market
         self._index = index
         self._trail = trail
-        # By courier number: the rows of the plan, and the travel model's time from each stop to the next one.
+        # Cache keyed by courier number: the plan's rows, and the modelled travel times between consecutive stops.
         self._legs: dict[int, tuple[Floats, list[int]]] = {}
 
     def track(self, job_ids: Iterable[str], now_us: int, *, as_planned: bool = False) -> dict[str, ShownCourier]:
-        """Return the courier of each job that a courier has accepted and not ended, unless that courier is offline.
+        """Return the client's view of the courier for each accepted, unfinished job, unless the courier is offline.
 
-        Operators set ``as_planned``. ETAs then start from the exact position, and include no delay for future jobs.
+        With ``as_planned``, for operators, ETAs start from the exact position and make no allowance for future jobs.
         """
         state = self._market().state
         requested_jobs = (state.jobs.get(job_id) for job_id in job_ids)
@@ -99,7 +99,7 @@ class JobCouriers:
         if not jobs:
             return {}
 
-        if len(self._legs) > 2 * len(state.columns.plans):  # rare, so that the amortised cost is constant
+        if len(self._legs) > 2 * len(state.columns.plans):  # prune rarely, to keep the amortised cost constant
             self._legs = {number: legs for number, legs in self._legs.items() if number in state.columns.plans}
 
         views = [
@@ -108,7 +108,7 @@ class JobCouriers:
         ]
 
         latitude, longitude = np.array([view.position.point for view in views]).T
-        # Without a plan there is no next stop, so the leg has the length 0.
+        # Without a plan there is no next stop, so the leg has zero length.
         ends = [state.visit(view.stops[view.passed]).point if view.stops else view.position.point for view in views]
         to_latitude, to_longitude = np.array(ends).T
         travel = by_profile(state.travel, np.array([get_road_profile(state, job.courier_id) for job in jobs]))
@@ -122,7 +122,7 @@ class JobCouriers:
         }
 
     def _get_positions(self, state: MarketState, jobs: list[job_pb.Job]) -> list[tuple[Point, int]]:
-        """Return where and when the courier of each job was last seen: by their phone, or else by the log."""
+        """Return where and when each job's courier was last seen, from live GPS data or, failing that, from the log."""
         columns = state.columns
         numbers = np.array([state.courier_index[job.courier_id] for job in jobs])
         is_live = self._index.has_position(numbers)
@@ -136,7 +136,7 @@ class JobCouriers:
         return list(zip(points, seen_us.tolist(), strict=True))
 
     def _compute_legs_us(self, state: MarketState, view: View, to_next_s: float, now_us: int) -> list[int]:
-        """Return the driving time to each stop that lies ahead. Legs between stops are computed once for each plan."""
+        """Return the driving time of each remaining leg. Legs between stops are cached until the plan changes."""
         if not view.stops:
             return []
 
@@ -189,7 +189,7 @@ def _build_shown_courier(state: MarketState, view: View, legs_us: list[int], now
 
 
 def _add_ride_details(courier: job_pb.JobCourier, state: MarketState, job: job_pb.Job) -> None:
-    """Add what a rider needs to meet the driver: the vehicle, a number to call, and the end of the free wait."""
+    """Add what a rider needs to meet the driver: the vehicle, a phone number, and when free waiting ends."""
     profile = get_profile(state, job.courier_id)
     if profile.HasField("vehicle"):
         courier.vehicle.CopyFrom(profile.vehicle)

@@ -84,7 +84,7 @@ def change_standing_by_rule(state: MarketState, person_id: str, now_us: int, dra
 
 
 def change_standing_by_human(state: MarketState, change: rating_pb.StandingChange, now_us: int, drafts: Drafts) -> str:
-    """Apply a named person's decision and return its ID. Restricted or ended accounts are taken offline."""
+    """Apply a human's decision and return its ID. Restricted or ended accounts are taken offline."""
     decision_id = _change_standing(state, change, now_us, drafts)
 
     courier_id = state.standing.former_names.present_id(change.person_id)

@@ -19,7 +19,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.policy_pb2 import Policy
 
-# Lines that do not follow from the trip. Waiting is repriced stop by stop, and the others keep their amounts.
+# Lines that are not derived from the trip. Waiting is repriced stop by stop, while the rest keep their amounts.
 CARRIED_LINES = frozenset({prices.WAITING, prices.CARRIED_OVER, prices.MOVED_PICKUP, prices.CALLED_OFF})
 
 StopEnd = events_pb.JobPickedUp | events_pb.StopReported | events_pb.JobCompleted
@@ -45,7 +45,7 @@ def reprice_waiting(state: MarketState, body: StopEnd, now_us: int) -> None:
 def reprice_completion(
     state: MarketState, body: events_pb.JobCompleted, logged_policy: Policy, now_us: int
 ) -> oversight_pb.KeptReason.ValueType | None:
-    """Replace a completion's postings with those under the state's policy, or return why they must stay.
+    """Reprice a completion's postings under the state's policy, or return the reason they cannot be repriced.
 
     Args:
         state: The market before the event, with the proposed policy in force.
@@ -96,7 +96,7 @@ def _choose_tariffs(state: MarketState, job: job_pb.Job) -> None:
 
 
 def _price_trip(state: MarketState, job: job_pb.Job) -> job_pb.Job | None:
-    """Return a copy of a job with the prices of the state's policy, or None if it has no tariff for the job."""
+    """Return a copy of a job priced under the state's policy, or None if the policy has no tariff for it."""
     priced = copy_message(job)
     _choose_tariffs(state, priced)
     fare_tariff = state.fare_tariff(priced)
@@ -110,7 +110,7 @@ def _price_trip(state: MarketState, job: job_pb.Job) -> job_pb.Job | None:
     if any(tariff.extras for tariff in rates):
         surcharges = compute_job_surcharges(job, rates, state.zones, _get_pricing_time_us(state, job))
     prices.price_job(priced, *rates, state.policy, prices.get_applied_surge(job), surcharges)
-    if job.has_agreed_fare:  # another tariff changes only the courier's share of it
+    if job.has_agreed_fare:  # a different tariff changes only the courier's share of an agreed fare
         trip_lines = [line for line in job.fare.lines if line.kind not in CARRIED_LINES]
         prices.set_agreed_fare(priced, sum(line.minor_units for line in trip_lines))
 
@@ -122,7 +122,7 @@ def _price_trip(state: MarketState, job: job_pb.Job) -> job_pb.Job | None:
 
 
 def _reproduces(priced: job_pb.Job, job: job_pb.Job) -> bool:
-    """Return whether a tariff explains a job's logged prices. It does not if, say, a plugin set them."""
+    """Return whether a tariff reproduces a job's logged prices. It will not if, for example, a plugin set them."""
 
     def sum_estimate(price: types_pb.Price) -> int:
         return sum(line.minor_units for line in price.lines if line.kind != prices.METER)

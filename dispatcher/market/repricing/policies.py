@@ -8,7 +8,7 @@ from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import diff_policies
 from gig.v1.policy_pb2 import Policy
 
-# Prefixes of the parameters that set what work pays, but whose effect cannot be derived from the log.
+# Prefixes of the parameters that affect pay, but whose effect cannot be derived from the log.
 UNEVALUATED_PAY = (
     "fares",
     "pays",
@@ -31,7 +31,7 @@ UNEVALUATED_PAY = (
 
 
 def with_prices(base: Policy, proposed: Policy) -> Policy:
-    """Return a copy of a policy with another's fares, pay, tax, wage, floors and surge amounts.
+    """Return a copy of ``base`` with the fares, pay, tax, wage, floors and surge amounts from ``proposed``.
 
     Raises:
         PolicyError: The policies have different currencies.
@@ -57,12 +57,12 @@ def with_prices(base: Policy, proposed: Policy) -> Policy:
 
 
 def changes_prices(current: Policy, proposed: Policy) -> bool:
-    """Return whether repricing can evaluate any of the changed parameters. Raises PolicyError."""
+    """Return whether repricing can evaluate any of the changed parameters. May raise PolicyError."""
     return bool(diff_policies(current, with_prices(current, proposed)))
 
 
 def list_unevaluated(current: Policy, proposed: Policy) -> list[str]:
-    """Return the changed parameters that repricing cannot evaluate, such as matching weights. Raises PolicyError."""
+    """Return the changed parameters that repricing cannot evaluate, such as matching weights. May raise PolicyError."""
     policies = with_prices(current, proposed), copy_message(proposed)
     for policy in policies:
         fill_in(policy)
@@ -71,5 +71,5 @@ def list_unevaluated(current: Policy, proposed: Policy) -> list[str]:
     def get_kinds(policy: Policy, name: str) -> set[int]:
         return {tariff.kind for tariff in getattr(policy, name)}
 
-    # Without a tariff, a kind of job can no longer be ordered.
+    # Removing the tariff for a kind of job means that it can no longer be ordered.
     return parameters + [name for name in ("fares", "pays") if get_kinds(current, name) - get_kinds(proposed, name)]

@@ -1,6 +1,6 @@
 """Replay a log at the current prices and at the proposed prices, and total the difference for each courier.
 
-Every assignment and timestamp stays as recorded. Only the amounts in the events are decided again, by the market's own
+Every assignment and timestamp stays as recorded. Only the amounts in the events are recomputed, using the market's own
 rules, so that floors see the repriced earnings. Nothing is written to the log or the ledger.
 """
 
@@ -42,7 +42,7 @@ REPRICED_EVENTS = WITH_POSTINGS | {"policy_set", "courier_online", "job_picked_u
 
 
 class _Totals:
-    """Sums of postings in minor units, without tips and reimbursed expenses."""
+    """Posting totals in minor units, excluding tips and reimbursed expenses."""
 
     def __init__(self) -> None:
         self.pay = Counter[str]()
@@ -62,9 +62,9 @@ class Repricing:
     The baseline is repriced too, because the amounts actually paid may come from earlier policies.
 
     Args:
-        market: A private market in the state before the first event. It is unusable afterwards.
-        current: The policy of the baseline.
-        proposed: The policy to compare with it.
+        market: A private copy of the market as it was before the first event. It is unusable afterwards.
+        current: The baseline policy.
+        proposed: The policy to compare against the baseline.
         start_us: The market time from which postings are repriced and counted.
 
     Raises:
@@ -80,7 +80,7 @@ class Repricing:
         self._replays: tuple[_Replay, _Replay] | None = None
 
     def add(self, event: Event) -> None:
-        """Add the next event of the log."""
+        """Process the next event in the log."""
         if timestamp_us(event.time) < self._start_us or not self._market.state.policy.version:
             self._market.apply((event,))
             return
@@ -90,7 +90,7 @@ class Repricing:
         before.add(event)
 
     def finish(self) -> oversight_pb.PolicyPreview:
-        """Return the result, with the couriers who lose most first."""
+        """Return the comparison, with the couriers who lose the most listed first."""
         baseline, proposal = self._replays or self._start()
         before = baseline.finish()
         after = proposal.finish()
@@ -141,7 +141,7 @@ class _Replay:
         self._logged_policies = {policy.version: policy for policy in state.policies_since(0)}
         self._period_end_us = LATEST_US
         self._totals = _Totals()
-        # The couriers who have started a shift within the period, and the repriced wage by shift ID.
+        # The couriers who started a shift during the period, and the repriced wages keyed by shift ID.
         self._started_shift: set[str] = set()
         self._shift_wages: dict[int, int] = {}
 
@@ -149,7 +149,7 @@ class _Replay:
         self.policy_changes = 0
         self.kept: Counter[oversight_pb.KeptReason.ValueType] = Counter()
         self.worked_s = Counter[str]()
-        # The serialized postings of each repriced job, as posted and as repriced, by job ID.
+        # Each repriced job's serialised postings, original and repriced, keyed by job ID.
         self.amounts: dict[str, tuple[bytes, bytes]] = {}
 
         body = events_pb.PolicySet(
@@ -175,7 +175,7 @@ class _Replay:
         elif kind in REPRICED_EVENTS:
             self._apply_and_count(self._reprice(copy_message(event), kind, now_us))
         elif kind == "surge_updated":
-            self._state.time_us = now_us  # jobs record their own multipliers, so the many ticks need not be applied
+            self._state.time_us = now_us  # jobs record their own multipliers, so these frequent ticks can be skipped
         else:
             self._apply(event)
 
@@ -187,7 +187,7 @@ class _Replay:
         return self._totals
 
     def _apply(self, event: Event) -> None:
-        self._state.sequence = event.sequence - 1  # settlements of pay periods are added and dropped
+        self._state.sequence = event.sequence - 1  # allow gaps, as the replay adds and drops period settlements
         self._market.apply((event,))
 
     def _apply_and_count(self, event: Event) -> None:
@@ -197,7 +197,7 @@ class _Replay:
         self._apply(event)
 
     def _reprice(self, event: Event, kind: str, now_us: int) -> Event:
-        """Replace the amounts in an event in place, and return it."""
+        """Reprice an event in place and return it."""
         state = self._state
         match body := getattr(event, kind):
             case events_pb.PolicySet():
@@ -317,7 +317,7 @@ class _Replay:
     # --- Pay periods
 
     def _follows_logged_periods(self) -> bool:
-        """Return whether the log settles the same periods. It does so a little late, which changes the amounts."""
+        """Return whether the log settles the same periods. Its settlements run slightly late, which affects amounts."""
         logged = self._logged_policy
         has_floors = floors.list_floors_settled_by(floors.PAY_PERIOD, logged)
         return bool(has_floors) and logged.pay_period == self._prices.pay_period

@@ -25,14 +25,14 @@ from gig.v1 import events_pb2 as events_pb
 Event = events_pb.Event
 
 
-# If a reservation ends for one of these causes, the courier is excluded from offers of the job.
+# If a reservation ends for one of these causes, the job is not offered to that courier again.
 _EXCLUDING_CAUSES = frozenset({events_pb.RESERVATION_END_GIVEN_BACK, events_pb.RESERVATION_END_NOT_CONFIRMED})
 
 
 def reservation_offered(state: MarketState, event: Event) -> None:
     offer = event.reservation_offered.offer
     job = get_job_for_update(state, event.reservation_offered.job_id, event)
-    if state.queue.pop(job.job_id, None):  # an operator has chosen a courier who is offline
+    if state.queue.pop(job.job_id, None):  # an operator chose an offline courier for a queued job
         job.state = lifecycle.SCHEDULED
         state.read_stops(job)
         state.learned.arrivals.end(job.job_id, state.time_us, None)
@@ -85,7 +85,7 @@ def reservation_ended(state: MarketState, event: Event) -> None:
         note_setback(state, body.job_id, body.courier_id, body.reason)
     if body.cause in _EXCLUDING_CAUSES:
         exclude_courier(state, body.job_id, body.courier_id)
-        keep_from_courier(state, state.jobs[body.job_id], body.courier_id)  # or the plan would give it back to them
+        keep_from_courier(state, state.jobs[body.job_id], body.courier_id)  # stop the plan from giving it back to them
 
     job = get_job_for_update(state, body.job_id, event)
     if body.postings.legs:

@@ -33,7 +33,7 @@ from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import ConfirmReservationRequest, GiveBackReservationRequest
 from matching.filters.registry import FILTERS
 
-# Causes that are a person's own action. Any other cause is the market's decision about the courier, and gets an id.
+# Causes that result from a person's own action. All others are market decisions about the courier and get an ID.
 _OWN_ACTS = frozenset(
     {
         events_pb.RESERVATION_END_GIVEN_BACK,
@@ -47,7 +47,7 @@ _OWN_ACTS = frozenset(
 def answer_ahead(
     state: MarketState, offer: offer_pb.Offer, answer: courier_pb.OfferAnswer, now_us: int, drafts: Drafts
 ) -> None:
-    """Draft a courier's answer to the offer of a scheduled job. Withdraw the offer if they can no longer reserve it."""
+    """Draft a courier's answer to a reservation offer, or withdraw the offer if they are no longer eligible."""
     job = state.job(offer.jobs[0].job_id)
     next_state(job, Step.RESERVE)
     is_accepted = answer.answer == courier_pb.ANSWER_ACCEPT
@@ -69,26 +69,26 @@ def answer_ahead(
 
 
 def agree_ahead(state: MarketState, offer: offer_pb.Offer, reason: str, drafts: Drafts) -> None:
-    """Draft the acceptance of a reservation offer. For a courier who is paid by the hour, it is confirmed at once."""
+    """Draft the acceptance of a reservation offer. An hourly courier's reservation is confirmed immediately."""
     drafts.add(reservation_answered=_build_answer(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
     if state.will_be_hourly(offer.courier_id):
         confirm_for_employee(offer.jobs[0].job_id, offer.courier_id, drafts)
 
 
 def confirm_for_employee(job_id: str, courier_id: str, drafts: Drafts) -> None:
-    """Draft the confirmation of a reservation whose courier is paid by the hour."""
+    """Draft the automatic confirmation of an hourly courier's reservation."""
     confirmed = events_pb.ReservationConfirmed(job_id=job_id, courier_id=courier_id, paid_by_hour=True)
     drafts.add(reservation_confirmed=confirmed)
 
 
 def time_out(offer: offer_pb.Offer, drafts: Drafts) -> None:
-    """Draft the end of an offer of a scheduled job that nobody has answered."""
+    """Draft the timeout of an unanswered reservation offer."""
     drafts.add(reservation_answered=_build_answer(offer, courier_pb.OFFER_OUTCOME_TIMED_OUT, "no answer in time"))
 
 
 @decides(ConfirmReservationRequest)
 def confirm(state: MarketState, request: ConfirmReservationRequest, context: Context) -> str:
-    """Confirm a reserved job, after the market has asked for it."""
+    """Confirm a reservation, once the market has requested confirmation."""
     job = _get_reserved_job(state, request.job_id, request.courier_id, Step.CONFIRM)
     reservation = job.reservation
     if reservation.state == CONFIRMED:
@@ -119,7 +119,7 @@ def confirm(state: MarketState, request: ConfirmReservationRequest, context: Con
 
 @decides(GiveBackReservationRequest)
 def give_back(state: MarketState, request: GiveBackReservationRequest, context: Context) -> str:
-    """Give a reserved job back. This has no consequence for the courier."""
+    """Give back a reserved job, without any penalty for the courier."""
     job = _get_reserved_job(state, request.job_id, request.courier_id, Step.GIVE_BACK)
     end_reservation(job, events_pb.RESERVATION_END_GIVEN_BACK, context, request.reason)
     return job.job_id
@@ -147,14 +147,14 @@ def end_reservation(
 
 
 def end_confirmed(state: MarketState, courier_id: str, drafts: Drafts) -> None:
-    """Draft the end of the confirmed reservations of a courier who goes offline. Those of an employee stay."""
+    """End a courier's confirmed reservations when they go offline. Jobs pinned to an employee are kept."""
     for job in list_reserved_jobs(state, courier_id):
         if job.reservation.state == CONFIRMED and not is_pinned_to_employee(state, job):
             end_reservation(job, events_pb.RESERVATION_END_OFFLINE, drafts)
 
 
 def end_employee_pins(state: MarketState, courier_id: str, drafts: Drafts) -> None:
-    """Draft the end of the reservations of an employee who may no longer work."""
+    """End the reservations of an employee who is no longer allowed to work."""
     for job in list_reserved_jobs(state, courier_id):
         if is_pinned_to_employee(state, job):
             end_reservation(job, events_pb.RESERVATION_END_MAY_NOT_WORK, drafts)
@@ -173,7 +173,7 @@ def is_late(state: MarketState, job: job_pb.Job, now_us: int) -> bool:
 def build_late_fee(
     state: MarketState, job: job_pb.Job, by: job_pb.Actor.ValueType, fault: job_pb.Fault.ValueType, now_us: int
 ) -> types_pb.Postings | None:
-    """Return the fee and the compensation for ending the job's reservation now, or None if that is free."""
+    """Return the fee and compensation postings for ending the job's reservation now, or None if it is free."""
     if not is_late(state, job, now_us):
         return None
 
@@ -189,9 +189,9 @@ def end_reservation_or_offer(
     drafts: Drafts,
     fee: types_pb.Postings | None = None,
 ) -> None:
-    """Draft the end of a reservation, or the withdrawal of its offer, for a cause that is not the courier's.
+    """End a job's reservation or withdraw its reservation offer, for a reason outside the courier's control.
 
-    ``fee`` holds the postings for ending the reservation late, if that costs anything.
+    ``fee`` contains the postings for ending the reservation late, if there is a charge.
     """
     if is_reserved(job):
         end_reservation(job, cause, drafts)
@@ -205,7 +205,7 @@ def end_reservation_or_offer(
 
 
 def request_confirmation(job: job_pb.Job, confirm_by_us: int, drafts: Drafts) -> None:
-    """Draft the request to the courier to confirm."""
+    """Draft a request for the courier to confirm their reservation."""
     event = drafts.add().confirmation_requested
     event.job_id = job.job_id
     event.courier_id = job.reservation.courier_id
@@ -226,7 +226,7 @@ def _build_answer(
 
 
 def _get_reserved_job(state: MarketState, job_id: str, courier_id: str, step: Step) -> job_pb.Job:
-    """Return a job that the courier has reserved. Raise NotFound, NotYours or WrongState."""
+    """Return a job that the courier has reserved, or raise NotFound, NotYours or WrongState."""
     job = state.job(job_id)
     is_own = job.reservation.courier_id == courier_id and job.reservation.state in RESERVED
     if job.state == job_pb.JOB_STATE_SCHEDULED and not is_own:

@@ -45,9 +45,9 @@ class Choice:
     """The couriers who could reserve a job, cheapest first.
 
     Attributes:
-        candidates: The eligible pairs of the job and a courier.
+        candidates: The eligible job-courier pairs.
         numbers: The courier number for each courier index in ``candidates``.
-        removed: How many couriers each eligibility filter removes.
+        removed: How many couriers each eligibility filter excluded.
     """
 
     candidates: Candidates
@@ -63,11 +63,11 @@ def rank_couriers(
     busy_ids: Collection[str],
     now_us: int,
 ) -> Choice:
-    """Compare the couriers online for a scheduled job by the costs of the policy.
+    """Rank the online couriers for a scheduled job, using the policy's costs.
 
-    A courier with jobs in progress starts from the end of their plan. Exclude couriers whose shift ends less than
-    MIN_REST_US before the pickup, who have declined the job, whose plan or reserved jobs overlap with it, or who are
-    busy with the offer of another scheduled job (``busy_ids``).
+    A courier with jobs in progress starts from the end of their plan. Couriers are excluded if their shift ends less
+    than MIN_REST_US before the pickup, they have declined the job, it overlaps with their plan or reservations, or they
+    already have an open reservation offer (``busy_ids``).
     """
     numbers = quarantine.filter_present(state.columns.online_numbers())
     failed_filters = _find_failed_filters(state, job, numbers, busy_ids)
@@ -78,7 +78,7 @@ def rank_couriers(
 
 
 def can_check_ahead(state: MarketState, job: job_pb.Job, courier_id: str) -> bool:
-    """Return whether ``evaluate_courier`` applies. Otherwise the vehicle is checked only when the job begins."""
+    """Return whether ``evaluate_courier`` can be used. If not, the vehicle is only checked when the job starts."""
     return courier_id in state.couriers and not is_immediate(state, job)
 
 
@@ -91,10 +91,10 @@ def evaluate_courier(
     *,
     by_operator: bool,
 ) -> Choice:
-    """Check whether one courier can reserve a scheduled job, online or not.
+    """Check whether a specific courier, online or offline, can reserve a scheduled job.
 
-    Distance and earlier answers do not count, and neither do open offers of jobs at other times. If an operator has
-    chosen the courier, no other job counts.
+    Distance, earlier answers and open offers for non-overlapping jobs are ignored. If an operator chose the courier,
+    all of their other jobs are ignored too.
     """
     state = copy(state)
     state.offers = replace(state.offers, exclusions={})
@@ -113,7 +113,7 @@ def evaluate_courier(
     if by_operator:
         failed_filters[failed_filters == EligibilityFilter.RESERVED] = 0
     if not state.is_online(courier_id):
-        # The stored end belongs to a past shift, so it does not apply.
+        # The stored shift end belongs to a past shift, so it does not apply.
         failed_filters[failed_filters == EligibilityFilter.SHIFT_END] = 0
 
     numbers = numbers[failed_filters == 0]
@@ -122,13 +122,13 @@ def evaluate_courier(
 
 
 def _build_choice(problem: Problem, numbers: Ints, failed_filters: Ints, stale_count: int) -> Choice:
-    """Return the candidates of a problem, and how many couriers each filter has removed.
+    """Return a problem's candidates, along with how many couriers each filter excluded.
 
     Args:
-        problem: The matching problem of the job.
-        numbers: The numbers of the couriers in the problem.
+        problem: The job's matching problem.
+        numbers: The courier numbers in the problem.
         failed_filters: The result of ``_find_failed_filters``, which also covers couriers who are not in the problem.
-        stale_count: How many couriers were left out because their position is stale.
+        stale_count: How many couriers were excluded because their position is stale.
     """
     candidates = find_eligible_pairs(problem)
     removed = candidates.removed[0] + np.bincount(
@@ -138,12 +138,12 @@ def _build_choice(problem: Problem, numbers: Ints, failed_filters: Ints, stale_c
 
 
 def _find_failed_filters(state: MarketState, job: job_pb.Job, numbers: Ints, busy_ids: Collection[str]) -> Ints:
-    """Return the number of the eligibility filter that each courier does not pass, or 0, shape (n,)."""
+    """Return the number of the eligibility filter that each courier fails, or 0 if none, shape (n,)."""
     index = state.courier_index
     shift_end_us = state.columns.shift_end_us
     pickup_us = due_pickup_us(job)
 
-    # Leave out couriers whose shift ends shortly before the pickup: they need rest, and time to confirm.
+    # Exclude couriers whose shift ends shortly before the pickup, because they need rest and time to confirm.
     rest_us = max(MIN_REST_US, duration_us(state.policy.matching.scheduling.confirm_before))
     between_shifts = (shift_end_us < pickup_us) & (shift_end_us > pickup_us - rest_us)
     failed_filters = np.where(between_shifts, int(EligibilityFilter.SHIFT_END), 0)
@@ -166,9 +166,9 @@ def _find_failed_filters(state: MarketState, job: job_pb.Job, numbers: Ints, bus
 def build_reservation_problem(
     state: MarketState, job: job_pb.Job, numbers: Ints, position_delta: PositionDelta, now_us: int
 ) -> Problem:
-    """Return the matching problem of a scheduled job alone, as if its pickup was now.
+    """Build a matching problem for a single scheduled job, as if its pickup were due now.
 
-    The problem ignores destinations, queues of zones and ends of shifts. Callers compare the shift with the pickup.
+    Destinations, zone queues and shift ends are ignored, so callers must check the shift against the pickup time.
     """
     row = state.build_job_row(job.job_id)._replace(
         waiting_since_us=now_us,
@@ -194,7 +194,7 @@ def build_reservation_problem(
 
 
 def jobs_overlap(state: MarketState, courier_id: str, job: job_pb.Job, other: job_pb.Job) -> bool:
-    """Return whether a courier could not do both scheduled jobs, one after the other, and be in time."""
+    """Return whether two scheduled jobs are too close together for a courier to do both on time."""
     travel = get_travel_model(state, courier_id)
     pace = get_pace(state, courier_id, due_pickup_us(job))
     first_job, second_job = sorted((job, other), key=due_pickup_us)
@@ -208,7 +208,7 @@ def jobs_overlap(state: MarketState, courier_id: str, job: job_pb.Job, other: jo
 
 
 def _build_courier_trip(state: MarketState, job: job_pb.Job, courier_id: str) -> Trip:
-    """Return the trip of a job for one courier, from when it is ready and due."""
+    """Return a job's trip at one courier's travel times, starting when the job is ready and due."""
     trip = build_trip(job, state.job_rules)
     legs_us = courier_legs_us(state, job, courier_id, due_pickup_us(job))
     return Trip.from_visits(trip.visits, legs_us, trip.times[FIRST].begun_us)
@@ -217,7 +217,7 @@ def _build_courier_trip(state: MarketState, job: job_pb.Job, courier_id: str) ->
 def fill_reservation_offer(
     offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, choice: Choice | None, now_us: int
 ) -> None:
-    """Fill in an offer for the first courier of a choice. Without a choice, the offer names its courier already."""
+    """Fill in an offer to the best courier in ``choice``. If that is None, ``offer.courier_id`` must already be set."""
     scheduling = get_scheduling_policy(state, job)
     fill_jobs_and_pay(offer, state, [job], now_us)
     set_time(offer.jobs[0].pickup_after, due_pickup_us(job))

@@ -30,34 +30,34 @@ from gig.v1 import types_pb2 as types_pb
 from matching.filters.registry import Reach
 from matching.solve.planning.bookings import plan_run
 
-# The budget of the search for one run, in seconds of counted work.
+# The search budget per run, in seconds. It is measured by counting work rather than by the clock.
 SEARCH_BUDGET_S = 0.4
-# Without capacities in the policy, nothing is known about the vehicle of a courier who was never online.
+# Fallback vehicle for a courier who has never been online, if the policy does not specify capacities.
 _UNKNOWN_VEHICLE = courier_pb.CourierProfile(
     vehicle_type=types_pb.VEHICLE_TYPE_VAN, capacity=types_pb.Load(persons=10**3, parcels=10**4, weight_grams=10**8)
 )
 
 
 def find_run_day(state: MarketState, job: job_pb.Job, now_us: int) -> date:
-    """Return the local day in whose run a job is. An overdue job is in that of today."""
+    """Return the local date of the run that a job belongs to. Overdue jobs belong to today's run."""
     return to_local_day(max(due_pickup_us(job), now_us), state.time_zone)
 
 
 def prepare_day(
     state: MarketState, courier_id: str, job_ids: Iterable[str], day: date, position: PositionUpdate | None, now_us: int
 ) -> Callable[[], Plan]:
-    """Return a function that plans a courier's run for a day, with the constraints that it breaks.
+    """Return a function that plans a courier's run for a day and reports any constraint violations.
 
-    The function does not read the state, so another thread can call it.
+    The function does not read the market state, so it is safe to call from another thread.
 
-    The run of a courier who is offline, and that of a later day, begins at its first pickup.
+    If the courier is offline or the day is in the future, the run starts at its first pickup.
 
     Args:
-        state: The market's state.
-        courier_id: The courier, who may never have been online.
-        job_ids: The jobs to plan besides the accepted ones. Those of other days are left out.
-        day: The local day.
-        position: Where the courier was last seen, if that is known.
+        state: The market state.
+        courier_id: The courier, who need not have been online before.
+        job_ids: The jobs to plan in addition to the accepted ones. Jobs on other days are ignored.
+        day: The local date.
+        position: The courier's last known position, if any.
         now_us: The market time, in microseconds.
     """
     jobs = [job for job in map(state.job, sorted(set(job_ids))) if find_run_day(state, job, now_us) == day]
@@ -67,7 +67,7 @@ def prepare_day(
         return partial(Plan, list(map(copy_message, accepted_stops)), [])
 
     state = copy(state)
-    state.reserved = {}  # these jobs are part of the run, and no limit to it
+    state.reserved = {}  # reserved jobs are part of the run, so they must not also constrain it
     state.offers = replace(state.offers, exclusions={})
     state.zone_queues = replace(state.zone_queues, zone_of={})
     if not is_at_work:
@@ -92,7 +92,7 @@ def _plan(problem: PlanProblem, planned_run: list[int]) -> Plan:
 
 
 def _begin_shift(view: MarketState, courier_id: str, position: types_pb.Position, at_us: int) -> None:
-    """Change a copy of the state, so that its only courier begins a shift at this place and time."""
+    """Modify a copy of the state so that this is its only courier, starting a shift at the given place and time."""
     courier = courier_pb.Courier(
         courier_id=courier_id,
         state=courier_pb.COURIER_STATE_FREE,
@@ -109,7 +109,7 @@ def _begin_shift(view: MarketState, courier_id: str, position: types_pb.Position
 
 
 def _guess_vehicle(state: MarketState, courier_id: str) -> courier_pb.CourierProfile:
-    """Return the vehicle of the courier's last shift, or else the largest one of the policy."""
+    """Return the vehicle from the courier's last shift, falling back to the largest one in the policy."""
     if courier_id in state.couriers:
         return state.couriers[courier_id].profile
     if not state.policy.capacities:

@@ -81,16 +81,16 @@ from matching.solve.candidates import find_eligible_pairs
 # While no courier can reserve a job, retry after an eighth of the remaining time, clamped to these bounds.
 MIN_SEARCH_INTERVAL_US = 5 * 60 * SECOND
 MAX_SEARCH_INTERVAL_US = 3600 * SECOND
-# While a courier need not leave yet, check again after half of the remaining time, but wait at least this long.
+# Until the courier has to leave, check again after half the remaining time, but wait at least this long.
 MIN_WAIT_US = 2 * 60 * SECOND
 # A courier has at least this long to confirm.
 MIN_ANSWER_US = 60 * SECOND
-# Until a round begins a job that is due, check again after half of the courier's other work, but at least this late.
+# Until a round starts a due job, check again halfway through the courier's other work, but wait at least this long.
 MIN_BUSY_WAIT_US = 60 * SECOND
 
 
 class _PickupLeg(NamedTuple):
-    """The leg of a courier to the pickup. ``free_us`` is the market time at which their other jobs end."""
+    """A courier's leg to the pickup. ``free_us`` is the market time at which their other jobs end."""
 
     free_us: int
     duration_us: int
@@ -98,7 +98,7 @@ class _PickupLeg(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReservationStep:
-    """The next step of a scheduled job. It gets the same positions and quarantine as a matching round."""
+    """A scheduled job's next workflow step. It uses the same positions and quarantine as a matching round."""
 
     state: MarketState
     job: job_pb.Job
@@ -108,10 +108,10 @@ class ReservationStep:
     drafts: Drafts
 
     def decide(self) -> None:
-        """Draft the events of the step."""
+        """Draft the events for this step."""
         job = self.job
         if self.state.may_queue(job) and self.now_us >= self.state.queue_time_us(job):
-            return  # the job joins the queue anyway, for example because its goods are ready early
+            return  # the job is about to be queued anyway, e.g. because its goods are ready early
 
         scheduling = self.state.policy.matching.scheduling
         match job.reservation.state:
@@ -136,7 +136,7 @@ class ReservationStep:
     def _pickup_us(self) -> int:
         return due_pickup_us(self.job)
 
-    # --- nobody has reserved the job
+    # --- Unreserved jobs
 
     def _offer_ahead(self) -> None:
         """Offer the job to the best courier who can reserve it."""
@@ -169,10 +169,10 @@ class ReservationStep:
         event = self._postpone(events_pb.POSTPONED_BECAUSE_NO_COURIER, next_us)
         event.scheduling_postponed.gates.extend(to_filter_counts(choice.removed))
 
-    # --- a courier has reserved the job
+    # --- Reserved jobs
 
     def _compute_deadline_us(self) -> int:
-        """Return the deadline to confirm: early enough to find another courier, but at least MIN_ANSWER_US away."""
+        """Return the confirmation deadline: early enough to find another courier, but at least MIN_ANSWER_US away."""
         matching = self.state.policy.matching
         latest_us = max(self._pickup_us - duration_us(matching.lead_time), self.now_us + MIN_ANSWER_US)
         confirm_us = max(duration_us(get_scheduling_policy(self.state, self.job).time_to_confirm), MIN_ANSWER_US)
@@ -181,7 +181,7 @@ class ReservationStep:
         return min(self.now_us + confirm_us, latest_us)
 
     def _check_employee(self) -> None:
-        """End the reservation if its courier may no longer work. Otherwise look again, until the job is due."""
+        """End the reservation if the courier is no longer allowed to work. Otherwise, recheck until the job is due."""
         if _find_ban(self.state, self.job.reservation.courier_id, max(self.now_us, self._pickup_us)):
             end_reservation(self.job, events_pb.RESERVATION_END_MAY_NOT_WORK, self.drafts)
             return
@@ -191,7 +191,7 @@ class ReservationStep:
         self._postpone(events_pb.POSTPONED_BECAUSE_PINNED, next_us)
 
     def _check_freelancer(self) -> None:
-        """End the reservation if its courier cannot do the job, or cannot come in time. Otherwise look again later."""
+        """End the reservation if the courier cannot do the job or arrive on time. Otherwise, check again later."""
         state = self.state
         job = self.job
         slack_us = duration_us(get_scheduling_policy(state, job).slack)
@@ -217,7 +217,7 @@ class ReservationStep:
             self._postpone(events_pb.POSTPONED_BECAUSE_PINNED, next_us)
 
     def _fits_into_run(self) -> bool:
-        """Return whether the plan serves the job in time, as a parcel or between the stops of other jobs."""
+        """Return whether the plan serves the job on time, either as a parcel or between other jobs' stops."""
         state = self.state
         job = self.job
         courier = state.couriers[job.reservation.courier_id]
@@ -244,10 +244,10 @@ class ReservationStep:
         leg_us = round_us(float(candidates.seconds[0]) * SECOND)
         return _PickupLeg(free_us, leg_us)
 
-    # --- looking again later
+    # --- Scheduling the next check
 
     def _compute_next_check_us(self, start_us: int) -> int:
-        """Return when to look at the job again, at the latest at ``start_us``."""
+        """Return when to check the job again, which is no later than ``start_us``."""
         return min(self.now_us + max((start_us - self.now_us) // 2, MIN_WAIT_US), start_us)
 
     def _postpone(
@@ -277,7 +277,7 @@ def take_reservation(
     request: OperatorRequest,
     drafts: Drafts,
 ) -> None:
-    """Draft the record of the intervention, and the end of the reservation or its offer. Nobody is at fault."""
+    """Record an operator's intervention, and end the job's reservation or withdraw its offer. Nobody is at fault."""
     record_intervention(
         drafts, kind, request, job_ids=[job.job_id], client_id=job.client_id, courier_id=job.reservation.courier_id
     )
@@ -285,9 +285,9 @@ def take_reservation(
 
 
 def reserve_by_hand(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> None:
-    """Pin a scheduled job to a courier, whatever other jobs they have.
+    """Pin a scheduled job to a courier, regardless of their other jobs.
 
-    A courier who has reserved the job, or considers its offer, loses it.
+    Any existing reservation or open reservation offer for the job is cancelled.
     """
     assignment = request.assignment
     former_id = job.reservation.courier_id
@@ -302,7 +302,7 @@ def reserve_by_hand(state: MarketState, job: job_pb.Job, request: InterveneReque
         take_reservation(state, job, transparency_pb.INTERVENTION_KIND_REASSIGN_JOB, request, context)
 
     has_agreed = assignment.mode == transparency_pb.ASSIGNMENT_MODE_AGREED
-    # Draft a separate record, so that neither courier learns the other's id.
+    # Draft a separate record, so that neither courier learns the other's ID.
     decision_id = record_intervention(
         context,
         transparency_pb.INTERVENTION_KIND_ASSIGN_JOB,
@@ -321,14 +321,14 @@ def reserve_by_hand(state: MarketState, job: job_pb.Job, request: InterveneReque
 
 
 def pin_series_job(state: MarketState, job: job_pb.Job, pin: SeriesPin, drafts: Drafts) -> None:
-    """Pin a new job to the courier of its series. If they cannot do it, it stays open for others."""
+    """Pin a new job to its series' courier. If they cannot do it, the job stays open to others."""
     with suppress(DispatchError):
         choice = _validate_choice(state, job, pin.courier_id, None, drafts.now_us)
         _draft_pin(state, job, pin, choice, drafts)
 
 
 def _draft_pin(state: MarketState, job: job_pb.Job, pin: SeriesPin, choice: Choice | None, drafts: Drafts) -> None:
-    """Draft the offer to reserve a job, and its acceptance if the courier has agreed or is paid by the hour."""
+    """Draft a reservation offer, and accept it if the courier has already agreed or is paid by the hour."""
     now_us = drafts.now_us
     event = drafts.add()
     event.reservation_offered.job_id = job.job_id
@@ -341,7 +341,7 @@ def _draft_pin(state: MarketState, job: job_pb.Job, pin: SeriesPin, choice: Choi
 
     # An operator's open offer keeps the job out of the queue, so let it expire when the job is due to join the queue.
     expires_us = min(timestamp_us(offer.expire_time), max(state.queue_time_us(job), now_us + MIN_ANSWER_US))
-    if choice is None:  # the courier may open their page much later
+    if choice is None:  # the courier may not open the app until much later
         confirm_by_us = now_us + duration_us(get_scheduling_policy(state, job).time_to_confirm)
         expires_us = max(state.queue_time_us(job), confirm_by_us, expires_us)
     set_time(offer.expire_time, expires_us)
@@ -354,7 +354,7 @@ def _draft_pin(state: MarketState, job: job_pb.Job, pin: SeriesPin, choice: Choi
 
 
 def _find_ban(state: MarketState, courier_id: str, at_us: int) -> str:
-    """Return why a courier may not work at a market time, or an empty text."""
+    """Return the reason a courier may not work at the given market time, or "" if they may."""
     if state.standing.account(courier_id).is_restricted:
         return "the courier's account is restricted"
 
@@ -363,7 +363,7 @@ def _find_ban(state: MarketState, courier_id: str, at_us: int) -> str:
 
 
 def check_courier(state: MarketState, courier_id: str, at_us: int) -> None:
-    """Raise a DispatchError unless the courier is known, and may work at a market time."""
+    """Raise a DispatchError unless the courier is known and allowed to work at the given market time."""
     is_listed = courier_id in state.people.profiles and Role.COURIER in state.people.profiles[courier_id].roles
     is_known = is_listed or courier_id in state.couriers or courier_id in state.people.admissions
     if not is_known or PSEUDONYM.fullmatch(courier_id):
@@ -376,7 +376,7 @@ def check_courier(state: MarketState, courier_id: str, at_us: int) -> None:
 def _validate_choice(
     state: MarketState, job: job_pb.Job, courier_id: str, position: PositionUpdate | None, now_us: int
 ) -> Choice | None:
-    """Return the courier as a candidate, if that can be checked. Raise a DispatchError if they cannot reserve."""
+    """Return the courier as a candidate, or None if that cannot be checked yet. Raise DispatchError if ineligible."""
     check_courier(state, courier_id, due_pickup_us(job))
     if not can_check_ahead(state, job, courier_id):
         if courier_id == job.client_id or state.standing.blocks_between(job.client_id, courier_id):

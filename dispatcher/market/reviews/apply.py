@@ -25,7 +25,7 @@ def review_opened(state: MarketState, event: Event) -> None:
 
     job = state.jobs.get(review.job_id)
     if job is not None and job.state == job_pb.JOB_STATE_FAILED and not job.money.held_minor_units:
-        # In older logs, only the review has the held pay. It counts as earned, or a floor would pay it again.
+        # In older logs, held pay appears only in the review. Count it as earned, or a floor would pay it again.
         job.money.held_minor_units = sum(line.minor_units for line in review.held_pay)
         clock = state.clocks[review.subject_id]
         clock.earned += sum(line.minor_units for line in review.held_pay if line.kind != EXPENSE)
@@ -34,7 +34,7 @@ def review_opened(state: MarketState, event: Event) -> None:
 def review_statement_added(state: MarketState, event: Event) -> None:
     body = event.review_statement_added
     review = state.reviews.open[body.review_id]
-    # Statements of erased people are empty.
+    # An erased person's statements are empty.
     review.statement = "\n\n".join(filter(None, (review.statement, body.statement)))
     if body.party_ids:
         state.reviews.parties[body.review_id] = tuple(
@@ -45,7 +45,7 @@ def review_statement_added(state: MarketState, event: Event) -> None:
 def review_claimed(state: MarketState, event: Event) -> None:
     body = event.review_claimed
     review = state.reviews.open[body.review_id]
-    # Extending a claim keeps its start time, from which the reviewer's time spent is measured.
+    # Extending a claim keeps its start time, which is used to measure how long the reviewer spent.
     if review.claimed_by != body.reviewer_id or state.time_us >= timestamp_us(review.claim_expire_time):
         review.claim_time.CopyFrom(event.time)
     review.claimed_by = body.reviewer_id

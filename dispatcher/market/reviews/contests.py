@@ -22,7 +22,7 @@ from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.oversight_service_pb2 import OpenReviewRequest
 
-# The limit of open contests per person. Reviewers decide the oldest first, so more would delay everybody.
+# The maximum number of open contests per person. Reviews are decided oldest first, so more would delay everyone.
 MAX_OPEN_CONTESTS = 100
 
 
@@ -30,7 +30,7 @@ MAX_OPEN_CONTESTS = 100
 def contest(state: MarketState, request: commands.ContestDecision, context: Context) -> str:
     """Open a review of a decision, or add the person's statement to the review that is already open.
 
-    A decision that has outlived the person's erasure is reviewed under the pseudonym.
+    If the person has been erased since the decision, it is reviewed under their pseudonym.
     """
     decision = request.decision
     decision_id = decision.decision_id
@@ -66,7 +66,7 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
     )
     set_deciders(review, decision.decided_by_ids)
 
-    # If an earlier review has refused held money, the contest is about that money and needs other reviewers.
+    # If an earlier review declined to release held money, the contest covers that money and needs different reviewers.
     upheld_review = request.upheld
     if upheld_review is not None:
         review.held_pay.extend(upheld_review.held_pay)
@@ -79,7 +79,7 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
 
 
 def _check_contests(state: MarketState, person_id: str) -> None:
-    """Raise WrongState if too many contests of a person are open."""
+    """Raise WrongState if a person has too many open contests."""
     own_reviews = (review for review in state.reviews.open.values() if review.subject_id == person_id)
     if sum(review.kind == transparency_pb.REVIEW_KIND_CONTEST for review in own_reviews) >= MAX_OPEN_CONTESTS:
         text = f"{MAX_OPEN_CONTESTS} of your contests wait for an answer: contest this decision after the next answer"
@@ -87,7 +87,7 @@ def _check_contests(state: MarketState, person_id: str) -> None:
 
 
 def _find_open_flag_review(state: MarketState, request: commands.ContestDecision) -> transparency_pb.Review | None:
-    """Return the person's open review of flags if the decision is a flag, or None."""
+    """Return the person's open flag review if the contested decision is a flag, otherwise None."""
     if request.decision.kind != transparency_pb.DECISION_KIND_FLAG:
         return None
     return find_flag_review(state, request.person_id, request.decision)
@@ -108,9 +108,9 @@ def _add_statement(review: transparency_pb.Review, request: commands.ContestDeci
 
 @decides(OpenReviewRequest)
 def open_by_operator(state: MarketState, request: OpenReviewRequest, context: Context) -> str:
-    """Open a review of an account for an operator. Nothing else changes for the person until the review is decided.
+    """Open an account review at an operator's request. Nothing else changes for the person until it is decided.
 
-    A restriction that has outlived the person's erasure is reviewed under the pseudonym.
+    If the person has been erased since being restricted, the restriction is reviewed under their pseudonym.
     """
     account = state.standing.account(request.subject_id)
     subject_id = state.standing.find_holder(request.subject_id) if account.is_restricted else request.subject_id
@@ -129,7 +129,7 @@ def open_by_operator(state: MarketState, request: OpenReviewRequest, context: Co
 
     decider_ids = [request.operator_id]
     if account.is_restricted:
-        # A restricted or ended account stays so while the review is open.
+        # A restricted or ended account keeps that standing while the review is open.
         decision_id = account.decision_id
         if account.change is not None:
             decider_ids += account.change.decided_by_ids

@@ -82,7 +82,7 @@ def claim(state: MarketState, request: ClaimReviewRequest, context: Context) -> 
 
 @decides(DecideReviewRequest)
 def decide(state: MarketState, request: DecideReviewRequest, context: Context) -> str:
-    """Record an opinion and pay for it. With enough opinions the review ends, and its consequences follow."""
+    """Record an opinion and pay the reviewer. With enough opinions, close the review and apply its outcome."""
     now_us = context.now_us
     review = _find_open_review(state, request.review_id)
     if not _has_claim(review, request.reviewer_id, now_us):
@@ -124,7 +124,7 @@ def decide(state: MarketState, request: DecideReviewRequest, context: Context) -
 
 
 def _find_open_review(state: MarketState, review_id: str) -> transparency_pb.Review:
-    """Return an open review. Raise NotFound."""
+    """Return an open review, or raise NotFound."""
     review = state.reviews.open.get(review_id)
     if review is None:
         raise NotFound("open review", review_id)
@@ -149,9 +149,9 @@ def _find_refusal(
     contact_ids: Collection[str],
     context: Context,
 ) -> WrongState | NotYours | None:
-    """Return the error if a reviewer must not decide a review, for example one about themselves; otherwise None.
+    """Return the error to raise if the reviewer may not decide this review (e.g. their own case), otherwise None.
 
-    The reviewer was involved in the jobs ``job_ids``, together with the people ``contact_ids``.
+    ``job_ids`` are the jobs the reviewer was involved in, and ``contact_ids`` are the other people involved in them.
     """
     reviewer_id = request.reviewer_id
     if reviewer_id == review.subject_id:
@@ -179,7 +179,7 @@ def _find_refusal(
 
 
 def _check_fields(state: MarketState, review: transparency_pb.Review, request: DecideReviewRequest) -> None:
-    """Raise InvalidField if the fields of a decision do not fit the review."""
+    """Raise InvalidField if the decision's fields are not valid for this review."""
     limit = state.policy.reviews.compensation_limit_minor_units
     if not request.reason.strip():
         raise InvalidField("reason", "is required: give the reason for the decision")
@@ -212,7 +212,7 @@ def _end_review(
     now_us: int,
     drafts: Drafts,
 ) -> None:
-    """End a review with the outcome of the majority, or the milder one in a tie."""
+    """Close a review with the majority outcome, breaking ties in favour of the more lenient one."""
     votes = Counter((opinion.outcome, opinion.level) for opinion in opinions)
     # Most votes first, then the lowest level, then OVERTURNED before UPHELD.
     outcome, level = min(votes, key=lambda vote: (-votes[vote], vote[1], -vote[0]))
@@ -261,7 +261,7 @@ def _draft_consequences(
     now_us: int,
     drafts: Drafts,
 ) -> None:
-    """Draft the consequences of a decided review: a change of standing, or of whether a rating counts."""
+    """Draft the consequences of a decided review: a change in standing, or in whether a rating counts."""
     account = state.standing.account(review.subject_id)
     is_overturned = review.outcome == OVERTURNED
     # Only the latest decision about the account can be undone.
@@ -290,7 +290,7 @@ def _draft_consequences(
 def _revise_rating(
     state: MarketState, review: transparency_pb.Review, reviewer_ids: list[str], now_us: int, drafts: Drafts
 ) -> None:
-    """Exclude a rating that counted, or let an excluded one count."""
+    """Exclude a rating that currently counts, or reinstate an excluded one."""
     counts_now = review.rating.cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
     event = drafts.add(
         rating_revised=events_pb.RatingRevised(rating=review.rating, review_id=review.review_id, reason=review.answer)

@@ -68,7 +68,7 @@ def offer_made(state: MarketState, event: Event) -> None:
         if offered_job.handed_over:
             continue  # The job stays picked up.
         if job.offer_id in offer.wave_offer_ids:
-            continue  # The job refers to the first open offer of the wave.
+            continue  # The job keeps pointing to the wave's first open offer.
 
         if job.state == lifecycle.SCHEDULED:
             del state.scheduled[job.job_id]
@@ -118,14 +118,14 @@ def offer_answered(state: MarketState, event: Event) -> None:
                 note_setback(state, offered_job.job_id, body.courier_id, body.reason)
 
     _count_for_standing(state, body, len(offer.jobs))
-    # A courier who declines is still waiting: the time since the last job keeps counting.
+    # Declining an offer does not reset the courier's idle time.
     at_us = state.time_us if body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED else None
     refresh_courier(state, courier, at_us)
 
 
 def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, event: Event) -> None:
-    # A round logs all couriers who have moved, so the logged position still held when the round made its offer.
-    # Other offers confirm no position, except in events of earlier versions, which lack ``driven``.
+    # A round logs every courier who has moved, so the logged position was still valid when the round made its offer.
+    # Other offers do not confirm the position, except in events from earlier versions, which have no ``driven`` field.
     without_round = offer.intervention_decision_id or offer.reservation_offer_id or offer.HasField("first_accept_time")
     confirmed_us = 0 if without_round and event.HasField("driven") else timestamp_us(offer.make_time)
     driven_distance.count_leg_so_far(state, event, courier, confirmed_us)
@@ -133,7 +133,7 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
 
     for offered_job in offer.jobs:
         job = get_job_for_update(state, offered_job.job_id, event)
-        if not job.queue_time.seconds:  # it was offered early, and counts as queued from now
+        if not job.queue_time.seconds:  # the job was offered early, so treat it as queued from now
             enqueue(state, job, event)
             del state.queue[job.job_id]
 
@@ -151,7 +151,7 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
             del state.incidents.interrupted[key]
 
         job.paid_by_hour = courier.hourly_wage > 0
-        # An hourly courier's offer states no pay. Keep ``job.pay`` then, because the job's next courier may need it.
+        # Offers to hourly couriers do not include pay. Keep ``job.pay``, because the job's next courier may need it.
         if not job.paid_by_hour:
             job.pay.CopyFrom(offered_job.pay)
         job.was_reserved = bool(offer.reservation_offer_id)
@@ -160,7 +160,7 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
     courier.job_ids.extend(accepted_ids)
     _follow_plan(state, courier, offer, accepted_ids, ends_leg=event.HasField("driven"))
 
-    # Without ETAs in the event, the plan's times count as announced.
+    # If the event has no ETAs, the planned times serve as the announced times.
     for job_id, job_etas in zip(accepted_ids, event.offer_answered.expected, strict=False):
         if job_etas.HasField("pickup_time"):
             state.jobs[job_id].announced_pickup_time.CopyFrom(job_etas.pickup_time)
@@ -169,10 +169,10 @@ def _accept(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Off
 def _follow_plan(
     state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer, accepted_ids: list[str], *, ends_leg: bool
 ) -> None:
-    """Give the courier the plan of an accepted offer.
+    """Replace the courier's plan with the one from an accepted offer.
 
-    Record the ETAs at the pickups of the accepted jobs, and the distance from the stop before. Later changes of the
-    plan do not change them. With ``ends_leg``, the route begins where the last leg has ended.
+    Record each accepted job's pickup ETA and distance from the previous stop. Later plan changes do not affect these.
+    With ``ends_leg``, the route starts where the last leg ended.
     """
     number = state.courier_index[courier.courier_id]
     columns = state.columns
@@ -194,10 +194,10 @@ def _follow_plan(
 
 
 def _count_in_zone_queue(state: MarketState, body: events_pb.OfferAnswered, offer: offer_pb.Offer) -> None:
-    """Count an unanswered offer, or a declined job of the zone, against the courier's place in the zone's queue.
+    """Count an unanswered offer, or a declined job from the zone, against the courier's place in the zone's queue.
 
-    A withdrawn offer does not count: the client cancelled the job, or the courier went offline. An offer also does not
-    count if another courier accepted its job first, or if it is an assignment to a courier who is paid by the hour.
+    Withdrawn offers do not count, since the client cancelled the job or the courier went offline. Neither do offers
+    whose job another courier accepted first, or assignments to hourly couriers.
     """
     zone = state.zone_queues.zone_of.get(body.courier_id)
     if zone is None or body.assigned or body.outcome in (courier_pb.OFFER_OUTCOME_WITHDRAWN, TAKEN):
@@ -209,7 +209,7 @@ def _count_in_zone_queue(state: MarketState, body: events_pb.OfferAnswered, offe
 
 
 def _starts_in(state: MarketState, offer: offer_pb.Offer, zone: str) -> bool:
-    """Return whether a job of the offer is served by the queue of the zone."""
+    """Return whether any job in the offer is served by the zone's queue."""
     number = state.zones.queue_numbers.get(zone)
     if number is None:
         return False
@@ -219,7 +219,7 @@ def _starts_in(state: MarketState, offer: offer_pb.Offer, zone: str) -> bool:
 
 
 def _count_for_standing(state: MarketState, body: events_pb.OfferAnswered, jobs: int) -> None:
-    """Count the answer for standing rules. Declines count only if the policy says so, and never for hourly couriers."""
+    """Count the answer towards standing rules. Declines count only if the policy allows, never for hourly couriers."""
     accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
     declined = body.outcome == courier_pb.OFFER_OUTCOME_DECLINED
 

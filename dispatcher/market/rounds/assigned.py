@@ -10,14 +10,14 @@ from dispatcher.market.state.market import MarketState
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
 
-# The default time to confirm an assignment.
+# The default time limit for confirming an assignment.
 CONFIRM_US = 300 * SECOND
-# That time is shorter if a job would otherwise expire before this many attempts.
+# The time limit is shortened if the job would otherwise expire before this many attempts.
 MIN_ATTEMPTS = 3
 
 
 def mark_if_assigned(offer: offer_pb.Offer, state: MarketState) -> None:
-    """Make an offer an assignment, with more time to answer, if its courier is paid by the hour."""
+    """Turn an offer to an hourly courier into an assignment, which allows more time to answer."""
     if not state.couriers[offer.courier_id].hourly_wage:
         return
 
@@ -30,7 +30,7 @@ def mark_if_assigned(offer: offer_pb.Offer, state: MarketState) -> None:
 
 
 def check_reason(courier_wage: int, field: str, reason: str) -> None:
-    """Raise InvalidField if a courier with an hourly wage hands a job back without a reason."""
+    """Raise InvalidField if an hourly courier hands back a job without giving a reason."""
     if courier_wage and not reason.strip():
         raise InvalidField(field, "is required to hand back a job: write why you cannot do it")
 
@@ -44,7 +44,7 @@ def to_proposal(offer: offer_pb.Offer, state: MarketState) -> events_pb.Proposal
 
 
 def iter_open_proposals(state: MarketState) -> Iterator[events_pb.Proposal]:
-    """Yield the proposals of the last round whose jobs still wait unchanged, and whose courier can get an offer."""
+    """Yield the last round's proposals whose jobs are unchanged and still waiting, and whose courier is available."""
     columns = state.columns
     for proposal in state.planning.proposals:
         number = proposal.courier_number

@@ -29,10 +29,10 @@ from geo.units import Bools, Floats, Ints, from_e7_array
 from gig.v1 import types_pb2 as types_pb
 from matching.loads import AMOUNTS, can_carry, has_passengers
 
-# The size of the areas, as a resolution of H3: about 36 km². They do not overlap. Otherwise, the results for several
-# areas together would show where a single courier is.
+# The H3 resolution of the areas, about 36 km² each. Areas must not overlap, or combining the results for several of
+# them would reveal an individual courier's location.
 RESOLUTION = 6
-# The end of a plan depends on where it began. Rounded to this, it reveals no more than a coarse position.
+# A plan's end time depends on where it started. Rounding it to this step reveals no more than a coarse position.
 END_STEP_US = 300 * SECOND
 
 
@@ -41,9 +41,9 @@ class Availability:
     """The supply of couriers at a place.
 
     Attributes:
-        couriers: The number of free couriers in the area of the place.
-        wait_s: The expected seconds until a courier arrives for a new job; None if nobody is expected in time.
-        queued_wait_s: Returns the same for the placed job with a given number, which waits only for earlier jobs.
+        couriers: The number of free couriers in the surrounding area.
+        wait_s: The expected wait for a new job's courier, in seconds, or None if nobody is expected in time.
+        queued_wait_s: Returns the same for an already placed job, given its number. Only earlier jobs are ahead of it.
     """
 
     couriers: int
@@ -52,7 +52,7 @@ class Availability:
 
 
 def check_pickup(state: MarketState, pickup: types_pb.Position, kind: types_pb.JobKind.ValueType) -> None:
-    """Raise InvalidField unless the market serves this kind of job at a pickup."""
+    """Raise InvalidField unless the market serves this kind of job at the pickup location."""
     if find_tariff(kind, state.policy.fares) is None:
         raise InvalidField("kind", "this market does not serve this kind of job", "KIND_NOT_SERVED")
     check_zones(state.zones, pickup, "pickup", "pickup")
@@ -66,7 +66,7 @@ def estimate_availability(
     now_us: int,
     quarantined: QuarantinedItems = NO_QUARANTINE,
 ) -> Availability:
-    """Return the availability for a new job of this kind at a place."""
+    """Estimate courier availability for a new job of this kind at a pickup location."""
     state = without_offers(state)
     area = _Area(state, pickup, now_us)
     columns = state.columns
@@ -84,7 +84,7 @@ def estimate_availability(
     ends_us = (columns.end_us[busy_numbers[ends_here]] + END_STEP_US // 2) // END_STEP_US * END_STEP_US
     free_in_s = np.sort(np.maximum(ends_us - now_us, 0) / SECOND)
 
-    # The usual pace of the whole market, because that of the area would show when one courier enters it.
+    # Use the market-wide median pace, because the area's own would reveal when an individual courier enters it.
     pace = 1.0
     if free_numbers.size or busy_numbers.size:
         pace = float(np.median(get_paces(state, np.r_[free_numbers, busy_numbers], now_us)))
@@ -93,7 +93,7 @@ def estimate_availability(
     waiting = area.list_waiting(untrusted_ids, with_passengers=is_ride)
     reach_s = area.reach_s * pace
 
-    # On average, a job waits half a batch window, and a courier uses half of the time to answer.
+    # On average, a job waits for half a batch window, and a courier takes half the allowed time to answer.
     policy = state.policy
     matching_s = (duration_us(policy.matching.batch_window) + duration_us(policy.offers.time_to_answer)) / 2 / SECOND
     max_wait_us = state.parameters.max_wait_us
@@ -110,10 +110,10 @@ def estimate_availability(
 
 
 class _Area:
-    """The cell of a place.
+    """The H3 cell that contains a pickup.
 
     Attributes:
-        reach_s: The median seconds from its centre to the edge of a disc of the same size.
+        reach_s: The median travel time in seconds from the cell's centre to the edge of a disc of the same area.
     """
 
     def __init__(self, state: MarketState, pickup: types_pb.Position, now_us: int) -> None:
@@ -121,7 +121,7 @@ class _Area:
         self._cell = cell_at(pickup.latitude, pickup.longitude, RESOLUTION)
         latitude, longitude = cell_centre(self._cell)
 
-        # Take the median of eight directions, because on roads a single one may lead over a mountain.
+        # Take the median over eight directions, because the road in any single direction might cross a mountain.
         radius = degrees(radius_m(self._cell) / EARTH_RADIUS_M)
         bearing = np.arange(8) * np.pi / 4
         edge_latitudes = latitude + radius * np.cos(bearing)
@@ -132,11 +132,11 @@ class _Area:
         self.reach_s = float(np.median(seconds))
 
     def contains(self, latitude_e7: Ints, longitude_e7: Ints) -> Bools:
-        """Return which positions are in the area, shape (n,)."""
+        """Return a mask of the positions that are inside the area, shape (n,)."""
         return is_in_cell(from_e7_array(latitude_e7), from_e7_array(longitude_e7), self._cell)
 
     def list_waiting(self, untrusted_ids: set[str], *, with_passengers: bool) -> Ints:
-        """Return the numbers of the jobs with the same kind of load that wait in the area, ahead of a new job."""
+        """Return the numbers of the queued jobs in the area that carry the same kind of load as a new job."""
         state = self._state
         job_ids = [job_id for job_id in state.queue if job_id not in untrusted_ids]
         rows = [state.queue[job_id] for job_id in job_ids]
@@ -150,11 +150,11 @@ class _Area:
 
 
 def _expected_wait_s(surplus: int, free_in_s: Floats, reach_s: float) -> float | None:
-    """Return the expected seconds until a courier arrives, or None if there are too few couriers.
+    """Return the expected time until a courier arrives, in seconds, or None if there are too few couriers.
 
     Args:
-        surplus: The free couriers in the area, less the jobs that wait for them.
-        free_in_s: When couriers will be free there, ascending. The new job gets the first whom no earlier job needs.
+        surplus: The number of free couriers in the area, minus the number of jobs waiting for them.
+        free_in_s: Seconds until each busy courier becomes free in the area, ascending. Earlier jobs are served first.
         reach_s: See _Area.
     """
     if surplus > 0:

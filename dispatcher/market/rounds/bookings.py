@@ -25,16 +25,16 @@ from matching.solve.assignment import BookedPlan
 
 # A scheduled job joins the plan this long before its due pickup time.
 PLAN_HORIZON_US = 12 * HOUR_US
-# The desk learns this long before its deadline that a job fits into no run.
+# If a job does not fit into any run, the desk is warned this long before its deadline.
 LATE_NOTICE_US = 4 * HOUR_US
-# The number of the run that lists the jobs that fit into no other.
+# The courier number of the placeholder run, which lists the jobs that do not fit into any other run.
 NOBODY = 0
 
 
 def list_bookings(state: MarketState, now_us: int, left_out: Collection[str]) -> dict[str, QueuedJob]:
-    """Return the rows of the jobs that belong to the plan, in the queue or scheduled.
+    """Return the rows of the queued and scheduled jobs that belong in the plan.
 
-    These are parcels, pinned jobs, and rides and express deliveries that were booked ahead and are not due yet.
+    These are parcels, pinned jobs, and pre-booked rides and express deliveries that are not yet due.
     """
     rows = {}
     for job_id in state.queue:
@@ -59,7 +59,7 @@ def _is_booked(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us: int)
     if job.goods == PARCEL:
         return not job.reservation.offer_id
 
-    # The queue of a zone decides who gets a job there, and a meal needs the route search.
+    # Jobs in a queue zone are allocated by its queue, and meals need the route search.
     is_plannable = job.kind == types_pb.JOB_KIND_RIDE or job.goods == types_pb.GOODS_EXPRESS
     is_free = row.queue_zone == MISSING and not job.reservation.offer_id
     urgent_from_us = row.ready_us
@@ -70,7 +70,7 @@ def _is_booked(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us: int)
 
 @dataclass(frozen=True, slots=True)
 class Fleet:
-    """The couriers of a round, as ``select_couriers`` returns them, with their live positions and the quarantine."""
+    """A round's couriers, as returned by ``select_couriers``, with their live positions and the quarantine."""
 
     numbers: Ints
     sharing: Bools
@@ -81,10 +81,10 @@ class Fleet:
 def build_bookings(
     state: MarketState, rows: dict[str, QueuedJob], fleet: Fleet, now_us: int
 ) -> tuple[Bookings, BookedWork] | tuple[None, None]:
-    """Return the plan's problem and what maps it back to the market, or twice None if it has no jobs.
+    """Return the planning problem and its mapping back to the market, or (None, None) if there are no jobs to plan.
 
-    The plan also has the couriers who are too busy for the round. A courier who considers an offer is left out together
-    with their run, so that it stays as it is. Only its late jobs may go to others meanwhile.
+    The plan includes couriers who are too busy for the round. A courier with an open offer is left out along with their
+    run, so that the run stays unchanged. Only its late jobs can be reassigned in the meantime.
     """
     numbers = np.union1d(fleet.numbers, fleet.quarantined.filter_present(state.columns.en_route_numbers()))
     index_by_number = {number: index for index, number in enumerate(numbers.tolist())}
@@ -103,7 +103,7 @@ def build_bookings(
     sharing = np.isin(numbers, fleet.numbers[fleet.sharing])
     problem = build_problem(state, numbers, sharing, fleet.positions, now_us, rows)
     problem = delay_overdue_couriers(problem, state, numbers, now_us)
-    # Pinned jobs are in the plan, so they need not be kept free.
+    # Pinned jobs are part of the plan, so there is no need to keep time free for them.
     has_pins = np.isin(np.arange(numbers.size), list(pinned.values()))
     couriers = replace(problem.couriers, reserved_in_s=np.where(has_pins, np.inf, problem.couriers.reserved_in_s))
 
@@ -130,18 +130,18 @@ def build_bookings(
 
 
 def list_node_stops(state: MarketState, job_ids: Iterable[str], courier_ids: Iterable[str]) -> list[tuple[str, int]]:
-    """Return the job id and the stop id of each node of a problem with these jobs and these couriers' plans."""
+    """Return (job ID, stop ID) for each node in a problem made up of these jobs and these couriers' plans."""
     stops = [state.visits[job_id][end].key[:2] for job_id in job_ids for end in (FIRST, LAST)]
     return stops + [(stop.job_id, stop.stop_id) for name in courier_ids for stop in state.couriers[name].plan]
 
 
 def list_nodes(run: events_pb.PlannedRun, node_by_stop: Mapping[tuple[str, int], int]) -> list[int]:
-    """Return the nodes of a logged run, without the stops that the problem lacks."""
+    """Return the nodes of a logged run, skipping any stops that are not in the problem."""
     return [node_by_stop[stop] for stop in _list_stops(run, node_by_stop)]
 
 
 def find_planned_couriers(state: MarketState) -> dict[str, int]:
-    """Return the number of each job's courier in the plan. A late job belongs to another run that has it on time."""
+    """Map each planned job to its courier number. If a job is in several runs, prefer one that serves it on time."""
     runs = sorted(state.planning.runs.items())
     owners = {job_id: number for number, run in runs for job_id in run.job_ids}
     for number, run in runs:
@@ -150,7 +150,7 @@ def find_planned_couriers(state: MarketState) -> dict[str, int]:
 
 
 def find_late_jobs(state: MarketState) -> dict[str, int]:
-    """Return the jobs that are late in the plan, each with the number of its courier or NOBODY."""
+    """Map each job that is late in the plan to its courier number, or to NOBODY."""
     owners = find_planned_couriers(state)
     return {
         job_id: number
@@ -161,19 +161,19 @@ def find_late_jobs(state: MarketState) -> dict[str, int]:
 
 
 def _iter_kept_runs(state: MarketState) -> Iterator[events_pb.PlannedRun]:
-    """Yield the runs of the couriers who consider an offer."""
+    """Yield the runs of couriers who have an open offer."""
     for number, run in state.planning.runs.items():
         if number != NOBODY and state.couriers[state.columns.ids[number]].offer_id:
             yield run
 
 
 def _list_stops(run: events_pb.PlannedRun, known_stops: Collection[tuple[str, int]]) -> list[tuple[str, int]]:
-    """Return those stops of a logged run that are still to make, as job id and stop id."""
+    """Return a logged run's remaining stops as (job ID, stop ID) pairs."""
     return [stop for stop in zip(run.job_ids, run.stop_ids, strict=True) if stop in known_stops]
 
 
 def record_plan(event: events_pb.RoundSettled, state: MarketState, round_: Round, plan: BookedPlan | None) -> None:
-    """Add to the record of a round how it has changed the plan."""
+    """Add a round's plan changes to its RoundSettled event."""
     event.changed_runs.extend(list_changed_runs(state, round_.booked, plan))
     if round_.booked is None or plan is None:
         return
@@ -188,7 +188,7 @@ def record_plan(event: events_pb.RoundSettled, state: MarketState, round_: Round
 
 
 def has_plan_changed(state: MarketState, round_: Round, plan: BookedPlan | None) -> bool:
-    """Return whether a round has searched for a better plan, or has changed a run."""
+    """Return whether a round searched for a better plan or changed any run."""
     has_searched = plan is not None and plan.next_search_s is not None
     return has_searched or bool(list_changed_runs(state, round_.booked, plan))
 
@@ -196,7 +196,7 @@ def has_plan_changed(state: MarketState, round_: Round, plan: BookedPlan | None)
 def list_changed_runs(
     state: MarketState, work: BookedWork | None, plan: BookedPlan | None
 ) -> list[events_pb.PlannedRun]:
-    """Return the runs of a new plan that differ from those on the log. An empty run ends the courier's last one."""
+    """Return the runs in a new plan that differ from the logged ones. An empty run clears that courier's run."""
     runs = {} if work is None or plan is None else _to_planned_runs(work, plan)
     known_stops = set(work.stops if work else ())
     kept_numbers = {run.courier_number for run in _iter_kept_runs(state)} - set(work.numbers.tolist() if work else ())
@@ -214,7 +214,7 @@ def list_changed_runs(
 
 
 def _to_planned_runs(work: BookedWork, plan: BookedPlan) -> dict[int, events_pb.PlannedRun]:
-    """Return the runs of a plan by the number of their courier."""
+    """Return a plan's runs, keyed by courier number."""
     late_ids = {work.job_ids[job] for job in np.flatnonzero(plan.is_late).tolist()}
     runs = {}
     for courier, nodes in plan.runs.items():

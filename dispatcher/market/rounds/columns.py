@@ -37,12 +37,12 @@ from matching.problem import (
 
 @dataclass(frozen=True, slots=True)
 class SkillColumns:
-    """int64 bit sets over the skills that some job requires and some courier has.
+    """Skills encoded as int64 bit sets, covering only those that at least one job requires and one courier has.
 
     Attributes:
-        needed: The skills of each job, shape (jobs, words).
-        held: The skills of each courier, shape (couriers, words).
-        unmet: The number of a job's skills that no courier has, shape (jobs,).
+        needed: The skills each job requires, shape (jobs, words).
+        held: The skills each courier has, shape (couriers, words).
+        unmet: How many of each job's required skills no courier has, shape (jobs,).
     """
 
     needed: Masks
@@ -51,9 +51,9 @@ class SkillColumns:
 
 
 def encode_skills(job_skills: Sequence[frozenset[str]], courier_skills: Sequence[frozenset[str]]) -> SkillColumns:
-    """Return the bit sets for any number of skills; they have no words if no job requires a skill.
+    """Encode any number of skills as bit sets, which are zero words wide if no job requires a skill.
 
-    A skill that no courier has gets no bit, so that clients cannot slow a round down with invented skills.
+    Skills that no courier has are not assigned a bit, so that clients cannot slow down a round with made-up skills.
     """
     common_skills = set().union(*job_skills) & set().union(*courier_skills)
     bit_by_skill = {skill: index for index, skill in enumerate(sorted(common_skills))}
@@ -68,14 +68,14 @@ def encode_skills(job_skills: Sequence[frozenset[str]], courier_skills: Sequence
 
 
 def _to_bit_sets(rows: Sequence[frozenset[str]], bit_by_skill: dict[str, int], words: int) -> Masks:
-    """Return the bit sets, shape (rows, words), int64."""
+    """Return the int64 bit sets, shape (rows, words)."""
     bits = np.zeros((len(rows), words), np.int64)
     set_bits = [
         (row, bit_by_skill[skill]) for row, skills in enumerate(rows) for skill in skills if skill in bit_by_skill
     ]
     row, bit = np.array(set_bits, np.int64).reshape(-1, 2).T
 
-    # Each bit occurs once, so the sum is the union.
+    # Each bit occurs only once, so adding is equivalent to a bitwise OR.
     np.add.at(bits, (row, bit // SKILLS_PER_WORD), np.left_shift(1, bit % SKILLS_PER_WORD))
     return bits
 
@@ -87,7 +87,7 @@ COORDINATE_COLUMNS = QueuedJob._fields[:4]
 
 
 def build_job_columns(queue: dict[str, QueuedJob], skills: SkillColumns, now_us: int) -> OpenJobs:
-    """Return the columns of the open jobs. Raise ValueError, whose row is the index of the job in the queue."""
+    """Build the columns for the open jobs. If a ValueError is raised, its row is the job's index in the queue."""
     values = zip(*queue.values(), strict=True) if queue else [()] * len(QueuedJob._fields)
     columns: dict[str, Any] = dict(zip(QueuedJob._fields, values, strict=True))
 
@@ -132,7 +132,7 @@ def _with_own_stops(ends: JobStops, own_stops: Mapping[int, Sequence[QueuedStop]
 
     Args:
         ends: The pickup and drop-off of each job.
-        own_stops: Full lists of stops that override them, by job index.
+        own_stops: Full stop lists that override ``ends``, keyed by job index.
         now_us: The market time, in microseconds.
     """
     lengths = ends.lengths
@@ -146,7 +146,7 @@ def _with_own_stops(ends: JobStops, own_stops: Mapping[int, Sequence[QueuedStop]
     plain_rows = (~np.isin(owner_in_ends, list(own_stops))).nonzero()[0]
 
     def merge(column: Floats | Ints, values: Floats | Ints) -> Any:
-        """Return a column with the values of jobs with own stops, and the others from ``ends``."""
+        """Merge ``values``, for the jobs with their own stops, with a column of ``ends`` for the other jobs."""
         merged_column = np.empty((owner.size, *column.shape[1:]), column.dtype)
         merged_column[~is_own] = column[plain_rows]
         merged_column[is_own] = values
@@ -171,12 +171,12 @@ def _with_own_stops(ends: JobStops, own_stops: Mapping[int, Sequence[QueuedStop]
 def build_courier_columns(
     state: MarketState, numbers: Ints, sharing: Bools, positions: PositionDelta, skills: Masks, now_us: int
 ) -> Couriers:
-    """Return the columns of the couriers in a round.
+    """Build the columns for the couriers in a round.
 
     Args:
-        state: The market's state.
-        numbers: The numbers of the couriers, shape (n,).
-        sharing: Whether each has jobs and can take more, shape (n,).
+        state: The market state.
+        numbers: The courier numbers, shape (n,).
+        sharing: Whether each courier already has jobs and can take more, shape (n,).
         positions: Their live positions.
         skills: Their skills as bit masks, shape (n, words).
         now_us: The market time, in microseconds.
@@ -229,7 +229,7 @@ def build_courier_columns(
 
 
 def _build_reserved_columns(state: MarketState, numbers: Ints, now_us: int) -> tuple[Floats, Floats, Floats]:
-    """Return in how many seconds and where each courier's next reserved job begins, shape (n,) each."""
+    """Return the seconds until each courier's next reserved job and its latitude and longitude, each of shape (n,)."""
     columns = state.columns
     if not state.reserved:
         return np.full(numbers.size, np.inf), np.zeros(numbers.size), np.zeros(numbers.size)
@@ -243,9 +243,9 @@ def _build_reserved_columns(state: MarketState, numbers: Ints, now_us: int) -> t
 
 
 def _compute_income_gap(state: MarketState, numbers: Ints, now_us: int) -> Floats:
-    """Return 1 - (hourly pay of the courier's shift / hourly pay of all couriers), at least 0, shape (n,).
+    """Return 1 - (courier's hourly pay this shift / hourly pay across all couriers), clamped at 0, shape (n,).
 
-    Couriers who are paid by the hour have no gap, and do not count for the others.
+    Hourly couriers have no gap and are excluded from the average.
     """
     columns = state.columns
     hours = np.maximum(now_us - columns.online_us[numbers], SECOND) / (3600 * SECOND)
@@ -261,7 +261,7 @@ def _compute_income_gap(state: MarketState, numbers: Ints, now_us: int) -> Float
 
 
 def _build_queue_columns(state: MarketState, numbers: Ints) -> tuple[Ints, Ints]:
-    """Return the index of each courier's queue zone, or MISSING, and the rank in its queue, shape (n,) each."""
+    """Return each courier's queue zone index (or MISSING) and their rank in that queue, each of shape (n,)."""
     zone = np.full(numbers.size, MISSING, np.int64)
     rank = np.zeros(numbers.size, np.int64)
     if not state.zone_queues.zone_of or not numbers.size:
@@ -282,7 +282,7 @@ def _build_queue_columns(state: MarketState, numbers: Ints) -> tuple[Ints, Ints]
 
 
 def _build_plan_columns(state: MarketState, numbers: Ints, sharing: Bools, now_us: int) -> Plans:
-    """Return the stops of the couriers who can share, one courier after the other."""
+    """Return the planned stops of the couriers who can take more jobs, concatenated in courier order."""
     sharing_rows = sharing.nonzero()[0]
     if not sharing_rows.size:
         return Plans.none(numbers.size)
@@ -304,7 +304,7 @@ def _build_plan_columns(state: MarketState, numbers: Ints, sharing: Bools, now_u
 
     picked_us = rows[:, plan.PICKED]
     ride_limit = rows[:, plan.RIDE_LIMIT] - np.where(picked_us > 0, now_us - picked_us, 0)
-    # A courier who is at a stop needs only the rest of its stay.
+    # A courier who is already at a stop needs only the remaining service time.
     stayed_s = np.maximum(now_us - rows[:, plan.BEGUN], 0) / SECOND
     return Plans(
         first_stop=first_stop,
@@ -344,7 +344,7 @@ def list_excluded_pairs(
     A courier is also blocked from jobs that they placed as a client.
 
     Returns:
-        For each pair, the job's index in ``queue``, the courier's id, and the filter that excludes it.
+        For each pair, the job's index in ``queue``, the courier ID, and the filter that excludes the pair.
     """
     pairs = []
     for index, job_id in enumerate(queue):
@@ -365,7 +365,7 @@ def list_excluded_pairs(
 
 
 def build_exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, now_us: int) -> Exclusions:
-    """Return the excluded pairs of the couriers with these numbers, in columns."""
+    """Return the excluded pairs for the given couriers, in columnar form."""
     pairs = list_excluded_pairs(state, queue, now_us)
     if not pairs or not numbers.size:
         return Exclusions.none()
@@ -378,7 +378,7 @@ def build_exclusions(state: MarketState, queue: dict[str, QueuedJob], numbers: I
     in_round = (courier < numbers.size) & (numbers[np.minimum(courier, numbers.size - 1)] == number)
     present = in_round.nonzero()[0]
 
-    # A pair that is declined and blocked counts as declined.
+    # A pair that is both declined and blocked counts as declined.
     _, first = np.unique(np.stack([job, courier])[:, present], axis=1, return_index=True)
     rows = present[np.sort(first)]
     return Exclusions(job[rows], courier[rows].astype(np.int64), excluded_by[rows])

@@ -15,11 +15,11 @@ check_same_members(EligibilityFilter, offer_pb.EligibilityFilter)
 
 
 def count_removed_by_filter(removed: Ints, stale: int) -> dict[EligibilityFilter, int]:
-    """Return the number of couriers that each filter removes, in the order of evaluation, without zeros.
+    """Return how many couriers each filter excluded, in evaluation order, omitting zero counts.
 
     Args:
         removed: The counts, indexed by filter number, as in ``Candidates.removed``.
-        stale: The couriers whom the market removes before the round, because their position is too old.
+        stale: The number of couriers excluded before the round because their position was stale.
     """
     counts = removed.tolist()
     counts[EligibilityFilter.POSITION] = stale
@@ -27,12 +27,12 @@ def count_removed_by_filter(removed: Ints, stale: int) -> dict[EligibilityFilter
 
 
 def filter_to_proto(number: EligibilityFilter) -> offer_pb.EligibilityFilter.ValueType:
-    """Return the protobuf enum value of a filter. Both have the same number."""
+    """Convert a filter to its protobuf enum value, which has the same number."""
     return offer_pb.EligibilityFilter.ValueType(number)
 
 
 def find_binding_filter(removed: Mapping[EligibilityFilter, int]) -> offer_pb.EligibilityFilter.ValueType:
-    """Return the filter that removes most couriers, or the unspecified one."""
+    """Return the filter that excluded the most couriers, or UNSPECIFIED if none were excluded."""
     if not removed:
         return offer_pb.ELIGIBILITY_FILTER_UNSPECIFIED
 
@@ -42,7 +42,7 @@ def find_binding_filter(removed: Mapping[EligibilityFilter, int]) -> offer_pb.El
 
 
 def to_filter_counts(removed: Mapping[EligibilityFilter, int]) -> list[offer_pb.FilterCount]:
-    """Return the numbers as messages."""
+    """Convert per-filter counts to FilterCount messages."""
     return [
         offer_pb.FilterCount(gate=filter_to_proto(number), removed=min(count, MAX_FILTER_COUNT))
         for number, count in removed.items()

@@ -20,33 +20,33 @@ from geo.units import from_e7_array
 from matching.problem import MISSING, TOLERANCE_S
 from matching.problem.problem import compute_reach_s
 
-# The check looks at every pair, and a server runs it on its event loop.
+# The check examines every pair and runs on the server's event loop, so its size is capped.
 MAX_PAIRS = 10_000
 
 
 def find_obstacles(
     state: MarketState, positions: PositionDelta, now_us: int, quarantined: QuarantinedItems
 ) -> Hashable | None:
-    """Check whether each courier of a round is too far from each job, or excluded from it.
+    """Check whether every job-courier pair in a round is out of reach or excluded.
 
-    The arguments are those of ``open_round``.
+    The arguments are the same as for ``open_round``.
 
     Returns:
-        A value that is equal for two rounds with the same participants and the same obstacles. None if the round may
-        have an eligible pair, or has booked jobs.
+        A key that compares equal for rounds with the same participants and obstacles, or None if the round might have
+        an eligible pair or has booked jobs.
     """
     queue = {job_id: row for job_id, row in state.queue.items() if job_id not in quarantined.jobs}
     numbers, _ = select_couriers(state, now_us, quarantined)
     if not 0 < len(queue) * numbers.size <= MAX_PAIRS:
         return None
 
-    # For couriers with jobs, and in queue zones, reach does not follow from the present position alone.
+    # For couriers with jobs, and in queue zones, reach depends on more than the current position.
     columns = state.columns
     if columns.jobs[numbers].any() or any(row.queue_zone != MISSING for row in queue.values()):
         return None
 
     rows = [(row.latitude, row.longitude, (row.ready_us - now_us) / SECOND) for row in queue.values()]
-    latitude, longitude, ready_in_s = np.array(rows).T[:, :, None]  # shape (jobs, 1) each
+    latitude, longitude, ready_in_s = np.array(rows).T[:, :, None]  # each of shape (jobs, 1)
     from_latitude, from_longitude = (from_e7_array(column[numbers]) for column in columns.positions_with(positions))
     travel = by_profile(state.travel, get_road_profiles(state, numbers))
     _, seconds = travel.legs(from_latitude, from_longitude, latitude, longitude, now_us / SECOND)

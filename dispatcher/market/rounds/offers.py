@@ -46,9 +46,9 @@ from matching.solve.assignment import Assignment
 
 # --- Filling in offers
 
-# Largest distance to a pickup in an offer, metres.
+# Upper bound on an offer's pickup distance, in metres.
 MAX_PICKUP_M = 1e12
-# How many other couriers the reason of an offer names.
+# Maximum number of alternative couriers listed in an offer's reason.
 MAX_ALTERNATIVES = 3
 
 
@@ -61,15 +61,15 @@ def fill_offer(
     round_sequence: int,
     now_us: int,
 ) -> None:
-    """Fill in an offer for the jobs and the courier of an edge, without ``alternatives``.
+    """Populate an offer from an edge's jobs and courier, except for ``alternatives``.
 
     Args:
-        offer: The offer to fill in, which has only its id.
-        state: The market's state.
+        offer: The offer to populate, with only its ID set.
+        state: The market state.
         round_: The solved round.
         assignment: The solver's result for that round.
-        edge: The index of the edge among the assignment's candidates.
-        round_sequence: The sequence of the round's event.
+        edge: The edge's index in the assignment's candidates.
+        round_sequence: The sequence number of the round's event.
         now_us: The market time, in microseconds.
     """
     candidates = assignment.candidates
@@ -101,7 +101,7 @@ def fill_offer(
 
 
 def fill_tour(offer: offer_pb.Offer, state: MarketState) -> None:
-    """Add the distance over the new stops of an offer's plan, if its jobs are several parcels."""
+    """Set the total distance between an offer's new stops, if it bundles several parcels and nothing else."""
     job_ids = {job.job_id for job in offer.jobs}
     if len(job_ids) > 1 and not count_urgent_jobs(state, job_ids):
         points = [state.visit(stop).point for stop in offer.plan if stop.job_id in job_ids]
@@ -109,7 +109,7 @@ def fill_tour(offer: offer_pb.Offer, state: MarketState) -> None:
 
 
 def build_pickup_query(state: MarketState, round_: Round, assignment: Assignment, edge: int) -> RouteQuery | None:
-    """Return the leg to the pickup of an edge, if there is a router and the courier would have this one job only."""
+    """Return the route query for an edge's pickup leg, or None if there is no router or the courier has other jobs."""
     if not state.roads.router_profiles:
         return None
 
@@ -131,7 +131,7 @@ def fill_alternatives(
     assignment: Assignment,
     offered_edges: Sequence[int],
 ) -> None:
-    """Add the best couriers who get no offer of the job. The ``offered_edges`` become its offers."""
+    """Add the best couriers who are not offered the job. ``offered_edges`` are the edges that do get an offer."""
     candidates = assignment.candidates
     job = candidates.jobs.item(offered_edges[0], 0)
     best_edges = assignment.alternatives(job, MAX_ALTERNATIVES + len(offered_edges) - 1)
@@ -151,7 +151,7 @@ def fill_alternatives(
 
 
 def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_pb.Job], now_us: int) -> None:
-    """Fill in the parts that are the same for every courier: the jobs, their pay, and the time to answer."""
+    """Populate the fields that are the same for every courier: the jobs, their pay and the response deadline."""
     pay = offer.pay
     for job in jobs:
         _fill_offered_job(offer.jobs.add(), state, job)
@@ -167,7 +167,7 @@ def fill_jobs_and_pay(offer: offer_pb.Offer, state: MarketState, jobs: list[job_
 
 
 def fill_reserved_pickup(offer: offer_pb.Offer, state: MarketState, number: int) -> None:
-    """Add the pickup time of the next job that the courier with this number has reserved, if there is one."""
+    """Set the pickup time of the courier's next reserved job, if any. ``number`` is the courier's index."""
     reserved_us = state.columns.reserved_us.item(number)
     if reserved_us:
         set_time(offer.reserved_pickup_time, reserved_us)
@@ -213,13 +213,13 @@ def _fill_offered_job(offered_job: offer_pb.OfferedJob, state: MarketState, job:
 
 
 def _fill_plan(offer: offer_pb.Offer, round_: Round, assignment: Assignment, edge: int, jobs: list[job_pb.Job]) -> None:
-    """Add all stops in order, with the times that the round expects."""
+    """Add all stops in order, with the ETAs computed by the round."""
     routes = assignment.candidates.routes
     assert routes is not None, "a round without routes has only direct plans"
     accepted_stops = round_.plans.get(assignment.candidates.courier.item(edge), ())
     new_stops = [stop for job in jobs for stop in get_open_stop_keys(job)]
 
-    # Negative codes stand for accepted stops.
+    # Negative codes refer to stops that the courier has already accepted.
     codes, moments_s = routes.get_route(edge)
     for code, moment_s in zip(codes.tolist(), moments_s.tolist(), strict=True):
         stop = accepted_stops[-1 - code] if code < 0 else new_stops[code]
@@ -227,7 +227,7 @@ def _fill_plan(offer: offer_pb.Offer, round_: Round, assignment: Assignment, edg
 
 
 def _fill_direct_plan(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job, at_us: int, arrival_s: float) -> None:
-    """Add the stops of a single job, for a courier without others who reaches it ``arrival_s`` after ``at_us``."""
+    """Add the stops of a courier's only job, given that they reach its pickup ``arrival_s`` after ``at_us``."""
     visits = state.visits[job.job_id]
     legs_us = courier_legs_us(state, job, offer.courier_id, at_us)
     times = schedule(visits, legs_us, at_us + round_us(arrival_s * SECOND))
@@ -237,7 +237,7 @@ def _fill_direct_plan(offer: offer_pb.Offer, state: MarketState, job: job_pb.Job
 
 
 def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assignment, edge: int) -> None:
-    """Record why this courier was chosen, for the first job of the offer."""
+    """Record why this courier was chosen for the offer's first job."""
     candidates = assignment.candidates
     job = candidates.jobs.item(edge, 0)
     add_terms(reason, candidates, edge)
@@ -254,7 +254,7 @@ def _fill_reason(reason: offer_pb.OfferReason, round_: Round, assignment: Assign
 
 
 def add_terms(record: offer_pb.OfferReason | offer_pb.Alternative, candidates: Candidates, edge: int) -> None:
-    """Add the terms of the cost of an edge, except those that are zero."""
+    """Add an edge's non-zero cost terms to ``record``."""
     terms = record.terms
     costs = candidates.terms[edge].tolist()
     for name, cost in zip(TERMS, costs, strict=True):
@@ -265,7 +265,7 @@ def add_terms(record: offer_pb.OfferReason | offer_pb.Alternative, candidates: C
 
 
 def with_plan(offer: offer_pb.Offer, stops: Sequence[job_pb.PlanStop]) -> offer_pb.Offer:
-    """Return an offer with another plan, or the offer itself if there are no ``stops``."""
+    """Return a copy of the offer with ``stops`` as its plan, or the offer itself if ``stops`` is empty."""
     if not stops:
         return offer
 
@@ -304,7 +304,7 @@ def get_other_offers(state: MarketState, offer: offer_pb.Offer) -> list[offer_pb
 
 
 def get_open_offers(state: MarketState, offer_id: str) -> list[offer_pb.Offer]:
-    """Return an open offer, followed by the others of its wave; nothing if the offer is closed."""
+    """Return an open offer followed by the rest of its wave, or an empty list if the offer is closed."""
     offer = state.offers.open.get(offer_id)
     return [] if offer is None else [offer, *get_other_offers(state, offer)]
 
@@ -312,16 +312,16 @@ def get_open_offers(state: MarketState, offer_id: str) -> list[offer_pb.Offer]:
 def choose_wave_edges(
     assignment: Assignment, chosen_edges: Sequence[int], offers: policy_pb.OfferPolicy, is_free: Callable[[int], bool]
 ) -> dict[int, list[int]]:
-    """Return for each chosen edge the edges of the next best couriers who get an offer of its job, cheapest first.
+    """Map each chosen edge to the runner-up edges that complete its wave, cheapest first.
 
-    Every job gets its second offer before any job gets a third. A courier whom the round has chosen for another
-    job gets no second offer.
+    Every job gets its second offer before any job gets a third. Couriers whom the round has already chosen for
+    another job are skipped.
 
     Args:
         assignment: The solver's result.
-        chosen_edges: Edges of one job each. Earlier ones choose first.
-        offers: The policy, with the size and the spread of a wave.
-        is_free: Returns whether the courier of an edge can get an offer.
+        chosen_edges: Single-job edges, in priority order.
+        offers: The offer policy, which sets the wave size and spread.
+        is_free: Returns whether an edge's courier can receive an offer.
     """
     candidates = assignment.candidates
     # Costs are in thousandths of a second.
@@ -349,7 +349,7 @@ def choose_wave_edges(
 
 
 def link_wave(events: Sequence[events_pb.Event]) -> None:
-    """Link the drafted offers of one job into a wave."""
+    """Link a job's draft offers into a wave."""
     offers = [event.offer_made.offer for event in events]
     for event, offer in zip(events, offers, strict=True):
         offer.wave_size = len(offers)
@@ -360,12 +360,12 @@ def link_wave(events: Sequence[events_pb.Event]) -> None:
 def accept(
     state: MarketState, offer: offer_pb.Offer, reason: Why, now_us: int, drafts: Drafts
 ) -> events_pb.OfferAnswered:
-    """Draft and return the acceptance, with the times for the clients. The courier leaves the queues of zones."""
+    """Draft and return an acceptance with ETAs for the clients, and remove the courier from any zone queues."""
     event = drafts.add(offer_answered=build_answer(offer, courier_pb.OFFER_OUTCOME_ACCEPTED, reason))
-    event.driven.SetInParent()  # the courier may turn here, so a leg ends
+    event.driven.SetInParent()  # the courier may change direction here, so end the current leg
     answer = event.offer_answered
 
-    # Skip the ETAs if a former courier has reported the arrival at the pickup: it would count as this courier's.
+    # Skip the ETAs if a previous courier already arrived at the pickup: that arrival would be attributed to this one.
     if state.jobs[answer.job_ids[0]].state != lifecycle.AT_PICKUP:
         fill_accepted_times(answer, state, offer, now_us)
 
@@ -382,9 +382,9 @@ def record_for_offered_couriers(
     besides: str,
     **fields: Any,
 ) -> None:
-    """Draft a record for each courier who has an open offer or a reservation of a job.
+    """Draft an intervention record for each courier with an open offer or a reservation for the job.
 
-    Records are separate, so that no courier learns another's id. The courier ``besides`` already has a record.
+    Separate records keep couriers from seeing each other's IDs. ``besides`` is a courier who already has a record.
     """
     courier_ids = [offer.courier_id for offer in get_open_offers(state, job.offer_id)]
     if job.state == lifecycle.SCHEDULED:

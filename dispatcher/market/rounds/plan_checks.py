@@ -34,19 +34,19 @@ from matching.filters.registry import Capacity, Promise, Reserved, Zone
 from matching.problem import Insertion, Problem
 from matching.schedule import enumerate_orders
 
-# Nobody can override these constraints, because people or goods would not fit into the vehicle.
+# These constraints cannot be overridden, because the passengers or goods would not fit in the vehicle.
 CAPACITY = frozenset(constraint.name for constraint in Capacity.constraints)
-# The maximum number of stop orders that get a full check.
+# Maximum number of stop orderings to check in full.
 MAX_CHECKED_ORDERS = 20
-# Fewer orders of a long tour get one, so that they have at most this many stops together.
+# Maximum total number of stops in those orderings, so that fewer are checked for long tours.
 MAX_CHECKED_STOPS = 2_000
-# An offer survives a delay of this many seconds, besides the time to answer it.
+# The delay that an offer tolerates, in seconds, on top of the time taken to answer it.
 GRACE_S = 120
 
 
 @dataclass(frozen=True, slots=True)
 class PlanViolation:
-    """A constraint that a plan breaks at a stop of a job. ``amount``: in the constraint's unit, such as seconds."""
+    """A constraint violated at one of a job's stops. ``amount`` is in the constraint's unit, such as seconds."""
 
     constraint: str
     job_id: str
@@ -54,31 +54,31 @@ class PlanViolation:
 
     @property
     def why(self) -> Reason:
-        """The constraint, and by how much the plan breaks it."""
+        """The violated constraint and the size of the violation, as a reason."""
         return build_reason(
             parse_enum_value(types_pb.ReasonCode, f"breaks_{self.constraint}"), Value(count=round(self.amount))
         )
 
     @property
     def why_with_job(self) -> Reason:
-        """The same, after the job that it concerns."""
+        """Like ``why``, but prefixed with the affected job."""
         return build_reason(types_pb.REASON_CODE_VIOLATION, Value(job_id=self.job_id), nest_reason(self.why))
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The stops of a courier in order, with ETAs, and the violations that count against them."""
+    """A courier's ordered stops with their ETAs, and the violations that count against the plan."""
 
     stops: list[job_pb.PlanStop]
     violations: list[PlanViolation]
 
     @property
     def overload(self) -> float:
-        """The amounts of the load beyond the capacity, added up."""
+        """The total load in excess of the vehicle's capacity."""
         return sum(violation.amount for violation in self.violations if violation.constraint in CAPACITY)
 
 
-# Returns those violations of a plan that count against it.
+# Selects the violations that count against a plan.
 Judge = Callable[[Plan], Iterable[PlanViolation]]
 
 
@@ -88,13 +88,13 @@ def _count_all_violations(plan: Plan) -> Iterable[PlanViolation]:
 
 @dataclass(frozen=True, slots=True)
 class PlanProblem:
-    """The routing problem of one courier with extra jobs. ``plan`` evaluates one order of all stops.
+    """A routing problem for one courier with additional jobs. ``plan`` evaluates one ordering of the stops.
 
     Attributes:
         problem: The matching problem.
         stops: The problem's points. The courier's accepted stops come first, then the stops of the new jobs.
         accepted_count: The number of accepted stops.
-        new_counts: The number of stops of each new job.
+        new_counts: The number of stops in each new job.
         now_us: The market time, in microseconds.
     """
 
@@ -113,7 +113,7 @@ class PlanProblem:
         positions: PositionDelta,
         now_us: int,
     ) -> PlanProblem:
-        """Return the problem of a courier. Raise WrongState for new jobs if the courier is offline."""
+        """Build a courier's routing problem. Raise WrongState if there are new jobs and the courier is offline."""
         if new_job_ids and courier.state == courier_pb.COURIER_STATE_OFFLINE:
             raise WrongState("COURIER_OFFLINE", "the courier is offline", courier_id=courier.courier_id)
 
@@ -123,7 +123,7 @@ class PlanProblem:
         rows = {job_id: state.build_job_row(job_id) for job_id in new_job_ids}
         problem = build_problem(state, numbers, np.array([bool(accepted_stops)]), positions, now_us, rows)
         if is_next_ride(state, courier, new_job_ids):
-            problem = replace(problem, keep_promises=False)  # promises limit only pooling
+            problem = replace(problem, keep_promises=False)  # promises only constrain pooling
 
         return cls(
             problem=problem,
@@ -137,12 +137,12 @@ class PlanProblem:
     def for_held_job(
         cls, state: MarketState, job: job_pb.Job, stops: Iterable[StopKey], positions: PositionDelta, now_us: int
     ) -> PlanProblem:
-        """Return the problem of a job's courier as in ``state_with_plan``."""
+        """Build the routing problem for a job's courier from the state that ``state_with_plan`` returns."""
         view = state_with_plan(state, job, stops)
         return cls.for_courier(view, view.couriers[job.courier_id], [], positions, now_us)
 
     def plan(self, order: Ints | None = None, judge: Judge = _count_all_violations) -> Plan:
-        """Return the plan with the stops in an ``order`` of their indices; by default all, as they are."""
+        """Evaluate the plan that visits the stop indices in ``order``, by default all stops in their current order."""
         if order is None:
             order = np.arange(len(self.stops))
         result = check_plan(self.problem, 0, np.arange(len(self.new_counts)), order)
@@ -162,16 +162,16 @@ class PlanProblem:
         preferred_order: Ints | None = None,
         spared_job_id: str = "",
     ) -> Plan:
-        """Return the plan in the preferred order if that breaks nothing, and else in the best of all orders.
+        """Return the plan for the preferred ordering if it has no violations, otherwise the best plan overall.
 
-        The best one fits into the vehicle, has the fewest violations, of which the fewest are at the stops of the
-        spared job, and ends first.
+        Plans are ranked by overload, then by number of violations, then by number of violations at the spared job's
+        stops, and finally by finish time.
 
         Args:
-            other_orders: The orders to try, shape (Q, N).
-            judge: Returns the violations that count against a plan.
-            preferred_order: The order to try first, if any.
-            spared_job_id: The job whose violations break a tie.
+            other_orders: The orderings to try, shape (Q, N).
+            judge: Selects the violations that count against a plan.
+            preferred_order: The ordering to try first, if any.
+            spared_job_id: The job whose violations break ties.
         """
         plans = []
         if preferred_order is not None:
@@ -192,7 +192,7 @@ class PlanProblem:
         return min(plans, key=rank)
 
     def tour_order(self) -> Ints:
-        """Return the order with the accepted stops first, then all new pickups, and then the other stops job by job."""
+        """Return the ordering for a tour: accepted stops, then all new pickups, then the remaining stops by job."""
         pickups = self.accepted_count + np.cumsum([0, *self.new_counts[:-1]])
         first = np.r_[: self.accepted_count, pickups]
         return np.concatenate([first, np.setdiff1d(np.arange(len(self.stops)), first)])
@@ -202,7 +202,7 @@ class PlanProblem:
 
 
 def state_with_plan(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey]) -> MarketState:
-    """Return a copy of the state with this record of a job, whose courier has only these stops and their jobs."""
+    """Return a copy of the state with ``job`` substituted and its courier limited to ``stops`` and their jobs."""
     courier = copy_message(state.couriers[job.courier_id])
     del courier.plan[:]
     courier.plan.extend(map(to_plan_stop, stops))
@@ -215,19 +215,19 @@ def state_with_plan(state: MarketState, job: job_pb.Job, stops: Iterable[StopKey
     return view
 
 
-# --- Plans with more jobs
+# --- Adding jobs to a plan
 
 
 def plan_with_job(
     state: MarketState, courier: courier_pb.Courier, job_id: str, positions: PositionDelta, now_us: int
 ) -> Plan:
-    """Return the courier's best plan with one more job, with all its violations."""
+    """Return the courier's best plan with one additional job, including all of its violations."""
     problem = PlanProblem.for_courier(state, courier, [job_id], positions, now_us)
     return problem.find_best_plan(_list_orders(state, courier, problem))
 
 
 def _list_orders(state: MarketState, courier: courier_pb.Courier, problem: PlanProblem) -> Ints:
-    """Return the orders to try. New stops come between accepted ones if the policy or the courier allows it."""
+    """Return the orderings to try. New stops may go between accepted ones if the policy or the courier allows it."""
     if is_next_ride(state, courier, {stop.job_id for stop in problem.stops[problem.accepted_count :]}):
         return np.arange(len(problem.stops))[None, :]
 
@@ -239,9 +239,9 @@ def _list_orders(state: MarketState, courier: courier_pb.Courier, problem: PlanP
 
 
 def has_basis_changed(state: MarketState, courier: courier_pb.Courier, sequence: int, policy_version: int) -> bool:
-    """Return whether the policy, the zones, or a job that the courier holds or has reserved changed after an event.
+    """Return whether the policy, the zones or the courier's accepted or reserved jobs changed after event ``sequence``.
 
-    A job that has left the courier only shortens the plan.
+    Jobs that the courier no longer has are ignored, because removing a job only shortens the plan.
     """
     job_ids = (*courier.job_ids, *state.reserved.get(courier.courier_id, ()))
     return (
@@ -252,12 +252,12 @@ def has_basis_changed(state: MarketState, courier: courier_pb.Courier, sequence:
 
 
 def replan_offer(state: MarketState, offer: offer_pb.Offer, positions: PositionDelta, now_us: int) -> Plan:
-    """Return the plan that accepting an open offer would give now: in the offered order, or else in the best one."""
+    """Return the plan if an open offer were accepted now, keeping the offered stop order if it is still feasible."""
     courier = state.couriers[offer.courier_id]
     job_ids = [job.job_id for job in offer.jobs]
     problem = PlanProblem.for_courier(state, courier, job_ids, positions, now_us)
 
-    keys = {key[:2]: key for key in problem.stops}  # by job id and stop id
+    keys = {key[:2]: key for key in problem.stops}  # keyed by (job ID, stop ID)
     offered_us = {keys.get((stop.job_id, stop.stop_id)): timestamp_us(stop.expected_time) for stop in offer.plan}
     point_by_stop = {stop: point for point, stop in enumerate(problem.stops)}
     preferred_order = np.array([point_by_stop[stop] for stop in offered_us if stop], np.int64)
@@ -268,7 +268,7 @@ def replan_offer(state: MarketState, offer: offer_pb.Offer, positions: PositionD
     has_new_reservation = reserved_us != timestamp_us(offer.reserved_pickup_time)
 
     def new_violations(plan: Plan) -> Iterable[PlanViolation]:
-        """Leave out what was known when the offer was made, such as the violations that an operator has accepted."""
+        """Omit violations that were known when the offer was made, such as those an operator accepted."""
         delays_us = (timestamp_us(stop.expected_time) - offered_us.get(to_stop_key(stop), NEVER) for stop in plan.stops)
         is_delayed = max(delays_us) > grace_s * SECOND
 
@@ -287,7 +287,7 @@ def replan_offer(state: MarketState, offer: offer_pb.Offer, positions: PositionD
 
 
 def find_withdrawal_reason(state: MarketState, offer: offer_pb.Offer, plan: Plan) -> str:
-    """Return why a courier can no longer accept an offer whose plan would be ``plan``, or an empty text."""
+    """Return why the courier can no longer accept an offer that would result in ``plan``, or an empty string."""
     job_ids = [job.job_id for job in offer.jobs]
     if exceeds_job_limit(
         state, state.couriers[offer.courier_id], job_ids, by_operator=bool(offer.intervention_decision_id)

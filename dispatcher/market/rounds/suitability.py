@@ -40,10 +40,10 @@ def find_suitable(state: MarketState, job_ids: Iterable[str], numbers: Ints, now
 def estimate_pickup_us(
     state: MarketState, job_id: str, stale_numbers: frozenset[int], positions: PositionDelta, now_us: int
 ) -> int | None:
-    """Return when the first suitable courier with a recent position can pick up a quoted job, or None if none can.
+    """Return the earliest pickup time for a quoted job among suitable couriers with a recent position, or None.
 
-    Couriers first finish their accepted jobs, unless the policy lets them pool the new one. Each job that is ahead in
-    the queue then takes the courier who can reach it first.
+    Couriers finish their accepted jobs first, unless the policy lets them pool the new one. Each job ahead in the
+    queue is then given to the courier who can reach it soonest.
     """
     state = without_offers(state)
     online = state.columns.online_numbers()
@@ -73,7 +73,7 @@ def estimate_pickup_us(
 def _build_problem(
     state: MarketState, job_ids: Iterable[str], numbers: Ints, positions: PositionDelta, now_us: int
 ) -> Problem:
-    """Return the problem in which each courier starts where and when their plan ends."""
+    """Build a matching problem in which each courier starts where and when their plan ends."""
     rows = {job_id: state.queue.get(job_id) or state.build_job_row(job_id) for job_id in job_ids}
     return build_problem(state, numbers, np.zeros(numbers.size, bool), positions, now_us, rows)
 
@@ -91,7 +91,7 @@ def _iter_suitable(problem: Problem) -> Iterator[Bools]:
 
 
 def _list_jobs_ahead(state: MarketState, job_id: str, now_us: int) -> list[str]:
-    """Return the waiting jobs that come before a new one, by ready time. Parcels can wait, so they are left out."""
+    """Return the waiting jobs ahead of a new job, sorted by ready time. Parcels are excluded because they can wait."""
     new_row = state.build_job_row(job_id)
     ready_us = max(new_row.ready_us, now_us)
     job_ids = [
@@ -105,7 +105,7 @@ def _list_jobs_ahead(state: MarketState, job_id: str, now_us: int) -> list[str]:
 
 
 class _Fleet:
-    """Tracks where and when each courier becomes free, while the jobs of a problem are served one at a time.
+    """Tracks where and when each courier becomes free as a problem's jobs are assigned one at a time.
 
     Attributes:
         is_taken: Whether ``serve`` has given each courier a job, shape (couriers,).
@@ -121,13 +121,13 @@ class _Fleet:
         self._longitude = couriers.longitude.copy()
         self.is_taken = np.zeros(len(couriers), bool)
 
-        # A courier who is behind their plan still has to drive to its end.
+        # A courier who is behind schedule still has to drive to their last stop.
         everyone = np.arange(len(couriers))
         _, rest_s = problem.legs(everyone, live_latitude, live_longitude, self._latitude, self._longitude)
         self._free_s = np.maximum(couriers.starts_in_s, np.where(couriers.free_later, rest_s, 0))
 
     def compute_pickups_s(self, job: int, is_suitable: Bools) -> Floats:
-        """Return the seconds until each courier can pick up a job, or infinity, shape (couriers,)."""
+        """Return the seconds until each courier can pick up a job (infinity if they cannot), shape (couriers,)."""
         problem = self._problem
         couriers = np.arange(is_suitable.size)
         jobs = np.full(couriers.size, job)

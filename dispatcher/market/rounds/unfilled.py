@@ -12,16 +12,16 @@ from dispatcher.market.state.quarantine import QuarantinedItems
 from gig.v1 import offer_pb2 as offer_pb
 from matching.solve.assignment import Assignment
 
-# Limit of other pairs to try in order to find the cause.
+# Maximum number of other pairs to try when isolating the cause of a failure.
 MAX_PROBES = 5
 
 
 def find_unfillable_edges(
     state: MarketState, round_: Round, assignment: Assignment, now_us: int
 ) -> dict[int, tuple[QuarantinedItems, Exception]]:
-    """Return the chosen edges whose offers cannot be made, each with its causes and its error.
+    """Map each chosen edge whose offer cannot be built to the items responsible and the exception raised.
 
-    If all chosen edges work, check the other edges of their waves instead.
+    If all chosen edges succeed, check the other edges in their waves instead.
     """
 
     def find_failures(edges: list[int]) -> dict[int, tuple[QuarantinedItems, Exception]]:
@@ -43,7 +43,7 @@ def find_unfillable_edges(
 
 
 def _try_offer(state: MarketState, round_: Round, assignment: Assignment, edge: int, now_us: int) -> Exception | None:
-    """Return the exception that making the offer of an edge raises, or None. Changes nothing."""
+    """Dry-run an edge's offer and return the exception it raises, or None."""
     try:
         if is_still_possible(state, round_, assignment, edge):
             offer = offer_pb.Offer()
@@ -57,8 +57,8 @@ def _try_offer(state: MarketState, round_: Round, assignment: Assignment, edge: 
 def _find_causes(state: MarketState, round_: Round, assignment: Assignment, edge: int, now_us: int) -> QuarantinedItems:
     """Return the jobs and couriers that cause an edge to fail.
 
-    Blame the jobs that also fail with other couriers, and the courier if they also fail with other jobs. If neither is
-    the case, blame all jobs of the edge.
+    Blame the jobs that also fail with other couriers, and the courier if they also fail with other jobs. If neither
+    applies, blame all of the edge's jobs.
     """
     candidates = assignment.candidates
     members = candidates.members(edge)

@@ -32,7 +32,7 @@ from matching.filters.registry import FILTERS, EligibilityFilter
 from matching.problem import Problem
 from matching.solve.candidates import find_eligible_pairs
 
-# --- Why a job waits
+# --- Why a job is waiting
 
 DEPRIORITISED = N_(
     "Jobs of other clients come first, because this client has many waiting or cancelled jobs and few completed ones. "
@@ -52,12 +52,12 @@ def explain_wait(
     *,
     for_client: bool,
 ) -> transparency_pb.ExplainWaitResponse:
-    """Return how many couriers each filter removes, the largest number first, with a sentence.
+    """Return how many couriers each eligibility filter excludes, largest count first, with a summary sentence.
 
-    With ``for_client``, start from coarse places, and ignore offers.
+    If ``for_client`` is true, use coarse courier positions and ignore offers.
 
     Raises:
-        WrongState: The job does not wait.
+        WrongState: The job is not queued.
     """
     job = state.job(job_id)
     if for_client:
@@ -125,7 +125,7 @@ def describe_narrowed_reach(problem: Problem, job: int, language: Language) -> s
 def build_pair_problem(
     state: MarketState, job_id: str, courier_id: str, positions: PositionDelta, now_us: int
 ) -> Problem:
-    """Return the matching problem of one job and one courier alone."""
+    """Build a matching problem for a single job and a single courier."""
     number = state.courier_index[courier_id]
     numbers, sharing = select_couriers(state, now_us)
     is_courier = numbers == number
@@ -157,27 +157,27 @@ def _describe_counts(
 
 # --- Stuck jobs
 
-# A job is stuck when no eligible courier has been in reach for this share of the policy's max_wait.
+# A job is stuck when no eligible courier has been in reach for this fraction of the policy's max_wait.
 UNREACHABLE_SHARE = 0.5
-# A job is stuck when its courier is this late at the next stop, in market time.
+# A job is also stuck when its courier is this late for the next stop, in market time.
 LATE_US = 20 * 60 * SECOND
 
 
 @dataclass(slots=True)
 class UnreachableJobs:
-    """Waiting jobs that had no eligible courier in any round since a market time."""
+    """Tracks the waiting jobs that have no eligible courier, and since when (in market time)."""
 
     since_us: dict[str, int] = field(default_factory=dict)
 
     def after_round(self, job_ids: Iterable[str], now_us: int) -> None:
-        """Update after a round, with the jobs that have no eligible courier now."""
+        """Record the jobs that had no eligible courier in the latest round, and forget the rest."""
         previous = self.since_us
         self.since_us = {job_id: previous.get(job_id, now_us) for job_id in job_ids}
 
 
 @dataclass(frozen=True, slots=True)
 class StuckJob:
-    """A stuck job: since when (market time), and a sentence for the operator."""
+    """A stuck job, with the market time at which the problem began and an explanation for the operator."""
 
     job_id: str
     since_us: int
@@ -185,7 +185,7 @@ class StuckJob:
 
 
 def find_stuck_jobs(state: MarketState, unreachable: UnreachableJobs, now_us: int) -> Iterator[StuckJob]:
-    """Yield the stuck jobs. Each sentence names the problem, what the market does, and what the operator can do."""
+    """Yield the stuck jobs, each with the problem, how the market handles it and what the operator can do."""
     limit_us = round(UNREACHABLE_SHARE * state.parameters.max_wait_us)
     for job_id, since_us in unreachable.since_us.items():
         if job_id in state.queue and now_us - since_us >= limit_us:

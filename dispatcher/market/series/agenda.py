@@ -18,19 +18,19 @@ from gig.v1 import series_pb2 as series_pb
 PLACED = series_pb.PICKUP_OUTCOME_PLACED
 CANCELLED = series_pb.PICKUP_OUTCOME_CANCELLED
 NO_JOB = series_pb.PICKUP_OUTCOME_NO_JOB
-# How many upcoming pickups the record of a series lists.
+# Number of upcoming pickups listed in a series record.
 MAX_LISTED_PICKUPS = 5
-# A pickup that a change moves across midnight by at most this time remains the same pickup.
+# If a change moves a pickup across midnight by no more than this, it still counts as the same pickup.
 MAX_PICKUP_SHIFT_US = 4 * 3600 * SECOND
-# Two times of the same date are less than this apart, also in different time zones.
+# Upper bound on the gap between two times on the same date, even across time zones.
 _SAME_DATE_US = 2 * DAY_US
 
 
 class Agenda:
-    """Reads and edits the record of a series. Times are market times in microseconds."""
+    """Reads and updates a series record. Times are market times in microseconds."""
 
     def __init__(self, series: series_pb.JobSeries) -> None:
-        """Wrap a record that the caller owns. Raise InvalidField for an invalid recurrence."""
+        """Wrap a caller-owned record, which is modified in place. Raise InvalidField if its recurrence is invalid."""
         self.series = series
         self.pickups = Pickups(series.spec, series.recurrence)
         if not series.HasField("used_until_time"):
@@ -62,18 +62,18 @@ class Agenda:
                 yield at_us
 
     def next_times(self) -> list[int]:
-        """Return the upcoming pickups that the record lists."""
+        """Return the upcoming pickup times to list in the record."""
         return list(islice(self.iter_upcoming(), MAX_LISTED_PICKUPS))
 
     def use(self, pickup_us: int, job_id: str) -> None:
-        """Use a pickup and the skipped ones before it. ``job_id`` is empty if the market could not place its job."""
+        """Mark a pickup and any skipped ones before it as used. ``job_id`` is empty if placing the job failed."""
         pickup = self._match_used_pickups().get(pickup_us) or self._add(pickup_us, NO_JOB)
         pickup.CopyFrom(self._build_record(pickup_us, PLACED if job_id else NO_JOB))
         pickup.job_id = job_id
         self.use_until(pickup_us + 1)
 
     def use_until(self, end_us: int, outcome: series_pb.PickupOutcome.ValueType = NO_JOB) -> None:
-        """Use all pickups before a time, and forget those that no change can concern any more."""
+        """Mark all pickups before ``end_us`` as used, and prune those too old to be affected by a change."""
         series = self.series
         used_pickups = self._match_used_pickups()
         from_us = timestamp_us(series.used_until_time)
@@ -90,9 +90,9 @@ class Agenda:
         series.used.extend(recent_pickups)
 
     def reopen(self, now_us: int, has_other_places: bool) -> None:
-        """After a change, look at all future pickups again.
+        """Re-evaluate all future pickups after the series has changed.
 
-        A cancelled job stays cancelled, unless its pickup now has another time or the job has other places.
+        A cancelled job stays cancelled unless its pickup time or its locations have changed.
         """
         set_time(self.series.used_until_time, now_us)
         for at_us, pickup in self._match_used_pickups().items():
@@ -100,9 +100,9 @@ class Agenda:
                 pickup.outcome = NO_JOB
 
     def _match_used_pickups(self) -> dict[int, series_pb.UsedPickup]:
-        """Match the used pickups to pickups of the current rule, and return them by the time of their match.
+        """Match the used pickups to the current rule's pickups, and return them keyed by the matched time.
 
-        The match is the nearest pickup on the same date or within MAX_PICKUP_SHIFT_US. Placed jobs are matched first.
+        Each matches the nearest pickup on the same date or within MAX_PICKUP_SHIFT_US. Placed jobs are matched first.
         """
         used_pickups = self.series.used
         if not used_pickups:

@@ -12,7 +12,7 @@ from gig.v1 import series_pb2 as series_pb
 
 
 def series_recorded(state: MarketState, event: events_pb.Event) -> None:
-    """Replace the record of a series, and schedule its next job."""
+    """Store the new series record and schedule its next job."""
     series = copy_message(event_body(event).series)
     state.series.put(series)
     push_series(state, series)

@@ -29,16 +29,16 @@ from gig.v1 import series_pb2 as series_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest
 
-# --- Commands of clients
+# --- Client commands
 
-# A series must have a pickup within this many days, and cannot skip a later date. The bound also limits the work of a
-# call, because a rule yields its dates one by one.
+# A series must have a pickup within this many days, and cannot skip dates beyond that. The horizon also bounds the
+# work per request, because a rule generates its dates one at a time.
 HORIZON_DAYS = 366
 
 
 @decides(CreateSeriesRequest)
 def create(state: MarketState, request: CreateSeriesRequest, context: Context) -> str:
-    """Create a series. Refuse it if the market would refuse its first job."""
+    """Create a series, unless the market would reject its first job."""
     now_us = context.now_us
     active_count = sum(not series.HasField("end_time") for series in state.series.list_for_client(request.client_id))
     limit = get_client_limits(state, request.client_id).series
@@ -66,7 +66,7 @@ def create(state: MarketState, request: CreateSeriesRequest, context: Context) -
 
 @decides(ChangeSeriesRequest)
 def change(state: MarketState, request: ChangeSeriesRequest, context: Context) -> str:
-    """Change the jobs of a series that are not placed yet. Its used pickups and skipped dates stay."""
+    """Update a series for the jobs that have not been placed yet, keeping its used pickups and skipped dates."""
     now_us = context.now_us
     old_series = get_active_series(state, request.series_id, request.client_id)
     series = copy_message(old_series)
@@ -82,7 +82,7 @@ def change(state: MarketState, request: ChangeSeriesRequest, context: Context) -
 
     old = old_series.recurrence
     new = series.recurrence
-    # A request can remove skipped dates only if nothing else changes: the author of a new rule may not know of them.
+    # Skipped dates can be removed only if nothing else changes, since whoever writes a new rule may be unaware of them.
     is_same = (old_series.spec, old.rule, old.time_zone) == (series.spec, new.rule, new.time_zone)
     _skip(agenda, () if is_same else old.skipped_dates, now_us)
     if series.pin.agreed and not is_same:
@@ -96,7 +96,7 @@ def change(state: MarketState, request: ChangeSeriesRequest, context: Context) -
 
 @decides(SkipSeriesDateRequest)
 def skip_date(state: MarketState, request: SkipSeriesDateRequest, context: Context) -> str:
-    """Skip the jobs of one date that are not placed yet."""
+    """Skip a date's jobs that have not been placed yet."""
     series = copy_message(get_active_series(state, request.series_id, request.client_id))
     agenda = Agenda(series)
     today = agenda.pickups.to_date(context.now_us)
@@ -119,7 +119,7 @@ def skip_date(state: MarketState, request: SkipSeriesDateRequest, context: Conte
 
 @decides(EndSeriesRequest)
 def end(state: MarketState, request: EndSeriesRequest, context: Context) -> str:
-    """End a series. Jobs that are already placed stay."""
+    """End a series. Jobs that have already been placed are unaffected."""
     series = copy_message(get_active_series(state, request.series_id, request.client_id))
     set_next_pickups(series, (), context.now_us)
     context.add(series_ended=events_pb.SeriesEnded(series=series, entered_by=_get_operator_id(series, context)))
@@ -127,7 +127,7 @@ def end(state: MarketState, request: EndSeriesRequest, context: Context) -> str:
 
 
 def set_next_pickups(series: series_pb.JobSeries, next_us: Sequence[int], now_us: int) -> None:
-    """Set the next pickups of a series. Without any, it ends now."""
+    """Set the next pickups of a series, or end it now if there are none."""
     del series.next_times[:]
     series.next_times.extend(map(timestamp, next_us))
     if not next_us:
@@ -135,12 +135,12 @@ def set_next_pickups(series: series_pb.JobSeries, next_us: Sequence[int], now_us
 
 
 def _get_operator_id(series: series_pb.JobSeries, context: Context) -> str:
-    """Return the caller, unless it is the client of the series."""
+    """Return the caller's ID, or an empty string if the caller is the client who owns the series."""
     return "" if context.caller_id == series.client_id else context.caller_id
 
 
 def get_active_series(state: MarketState, series_id: str, client_id: str | None = None) -> series_pb.JobSeries:
-    """Return a series, of a client if one is given. Raise NotFound, NotYours, or WrongState after its end."""
+    """Return a series. Raise NotFound, NotYours if a given client doesn't own it, or WrongState if it has ended."""
     series = state.series.by_id.get(series_id)
     if series is None:
         raise NotFound("series", series_id)
@@ -152,7 +152,7 @@ def get_active_series(state: MarketState, series_id: str, client_id: str | None 
 
 
 def _build_agenda(series: series_pb.JobSeries, now_us: int, earliest_us: int, too_early_text: str) -> Agenda:
-    """Return the agenda of a series that a client has written. Raise InvalidField."""
+    """Validate a client-supplied series and return its agenda. Raise InvalidField if it is invalid."""
     booked = get_booked_time(series.spec)
     field = get_spec_path(booked.rank, booked.bound)
     if booked.at_us < earliest_us:
@@ -167,7 +167,7 @@ def _build_agenda(series: series_pb.JobSeries, now_us: int, earliest_us: int, to
 
 
 def _skip(agenda: Agenda, dates: Sequence[str], now_us: int) -> None:
-    """Add dates to those that a series skips, and remove the past ones."""
+    """Add ``dates`` to the skipped dates, and drop any that are in the past."""
     agenda.use_until(min(now_us, timestamp_us(agenda.series.next_times[0])))
     skipped_dates = agenda.series.recurrence.skipped_dates
     today = agenda.pickups.to_date(now_us).isoformat()
@@ -175,7 +175,7 @@ def _skip(agenda: Agenda, dates: Sequence[str], now_us: int) -> None:
 
 
 def _parse_skipped_date(field: str, text: str, today: date) -> date:
-    """Return a date to skip. Raise InvalidField for ``field`` if it is invalid or beyond the horizon."""
+    """Parse a date to skip. Raise InvalidField for ``field`` if it is invalid or beyond the horizon."""
     try:
         day = date.fromisoformat(text)
     except ValueError as error:
@@ -192,7 +192,7 @@ def _list_positions(spec: job_pb.JobSpec) -> list[types_pb.Position]:
 
 
 def _plan(state: MarketState, agenda: Agenda, now_us: int) -> None:
-    """Set the next pickups. Raise an error if there are none, or if the market would refuse the next job."""
+    """Set the next pickups. Raise an error if there are none, or if the market would reject the next job."""
     series = agenda.series
     next_us = agenda.next_times()
     if not next_us or next_us[0] > now_us + HORIZON_DAYS * DAY_US:
@@ -203,19 +203,19 @@ def _plan(state: MarketState, agenda: Agenda, now_us: int) -> None:
 
     set_next_pickups(series, next_us, now_us)
 
-    # Place the next job in drafts that are thrown away, to raise its errors now.
+    # Dry-run the next job with throwaway drafts, so that any errors are raised now.
     placed_us = max(now_us, next_placement_us(series, state.policy) or 0)
     jobs.place_new(state, "", series.client_id, agenda.pickups.build_job(next_us[0]), Drafts(state, placed_us))
 
 
 # --- Jobs that are due
 
-# How many missed pickups the record of a series lists.
+# Maximum number of missed pickups kept in a series record.
 MAX_MISSED_PICKUPS = 10
 
 
 def place_due_jobs(state: MarketState, series_id: str, now_us: int, drafts: Drafts) -> None:
-    """Place each job of a series that is due, and draft an entry for each that cannot be placed."""
+    """Place all due jobs in a series, recording a missed pickup for any that cannot be placed."""
     series = state.series.by_id[series_id]
     at_us = next_placement_us(series, state.policy)
     while at_us is not None and at_us <= now_us:
@@ -224,7 +224,7 @@ def place_due_jobs(state: MarketState, series_id: str, now_us: int, drafts: Draf
 
 
 def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, drafts: Drafts) -> series_pb.JobSeries:
-    """Place the next job of a series. Return the changed record.
+    """Place the next job in a series and return the updated record.
 
     The series ends if its recurrence is no longer valid, for example because a time zone has been removed.
     """
@@ -235,7 +235,7 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
     try:
         agenda = Agenda(series)
         if pickup_us < now_us - PAST_PICKUP_US:
-            reason = _describe_outage(state, now_us)  # one entry stands for all pickups of an outage
+            reason = _describe_outage(state, now_us)  # a single entry covers all pickups missed during an outage
             agenda.use_until(now_us - PAST_PICKUP_US)
         else:
             job_id, reason = _place(state, series, agenda.pickups.build_job(pickup_us), drafts)
@@ -247,7 +247,7 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
     set_next_pickups(series, next_times, now_us)
     series.last_time.CopyFrom(timestamp(pickup_us))
 
-    # A second attempt after a change replaces the entry of the first one.
+    # If this is a retry after a change, drop the entry for the earlier attempt.
     other_misses = [miss for miss in series.missed if miss.pickup_time != series.last_time]
     del series.missed[:]
     series.missed.extend(other_misses)
@@ -263,7 +263,7 @@ def _place_next(state: MarketState, series: series_pb.JobSeries, now_us: int, dr
 
 
 def _place(state: MarketState, series: series_pb.JobSeries, spec: job_pb.JobSpec, drafts: Drafts) -> tuple[str, str]:
-    """Draft the job of a pickup. Return its id and "", or "" and the reason why the market refuses it."""
+    """Draft the job for a pickup. Return ``(job_id, "")``, or ``("", reason)`` if the market rejects it."""
     first_index = len(drafts.events)
     # The pickup time cannot identify the job, because a cancelled job can be placed again.
     job_id = derive_id(state.market_id, state.secret, "series", series.series_id, str(state.sequence + first_index))

@@ -21,13 +21,13 @@ from dispatcher.market.job_model.stops import BookedTime, find_booked_time
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import series_pb2 as series_pb
 
-# --- The text of a rule
+# --- Parsing rules
 
 RULE_FIELD = "recurrence.rule"
 MAX_TIMES_A_DAY = 4
-# A rule ends if it has no date in this many years. This bounds the search for a date such as 30 February.
+# A rule ends if it yields no date for this many years. This bounds the search for impossible dates like 30 February.
 SEARCH_YEARS = 8
-# Each limit is four years, so that the next date lies within SEARCH_YEARS.
+# Each limit amounts to four years, so that the next date falls within SEARCH_YEARS.
 _MAX_INTERVAL = {"DAILY": 1461, "WEEKLY": 208, "MONTHLY": 48, "YEARLY": 4}
 _DAYS = ("MO", "TU", "WE", "TH", "FR", "SA", "SU")
 _DAY = "|".join(_DAYS)
@@ -41,7 +41,7 @@ def _build_list_pattern(pattern: str) -> str:
 
 _TO_53 = "[+-]?(?:0?[1-9]|[1-4][0-9]|5[0-3])"
 _TO_366 = "[+-]?(?:[1-9][0-9]?|[12][0-9][0-9]|3[0-5][0-9]|36[0-6])"
-# For each part of a rule: the pattern of its value, and a description for people.
+# Maps each rule part to a regex for its value and a description for error messages.
 _PARTS = {
     "FREQ": ("|".join(_MAX_INTERVAL), "DAILY, WEEKLY, MONTHLY or YEARLY"),
     "INTERVAL": ("[1-9][0-9]*", "a number such as 2"),
@@ -67,10 +67,10 @@ _PARTS = {
 
 
 def _parse_rule(text: str, first_pickup: datetime) -> dict[str, str]:
-    """Return the parts of a rule by their names, in upper case. Raise InvalidField."""
+    """Parse a rule into an upper-case mapping of part names to values. Raise InvalidField if it is invalid."""
     text = text.upper()
     for start in _START.findall(text):
-        # Some libraries mark a local time with Z.
+        # Some libraries append Z even to local times.
         local = f"{first_pickup:%Y%m%dT%H%M%S}Z"
         utc = f"{first_pickup.astimezone(UTC):%Y%m%dT%H%M%S}Z"
         if not local.startswith(start) and start != utc:
@@ -102,7 +102,7 @@ def _parse_rule(text: str, first_pickup: datetime) -> dict[str, str]:
 
 
 def _check_together(parts: dict[str, str]) -> None:
-    """Raise InvalidField for parts that do not fit together."""
+    """Raise InvalidField if the rule parts are incompatible."""
     freq = parts["FREQ"]
     if int(parts.get("INTERVAL", 1)) > _MAX_INTERVAL[freq]:
         _refuse(f"INTERVAL must be at most {_MAX_INTERVAL[freq]} with FREQ={freq}")
@@ -114,7 +114,7 @@ def _check_together(parts: dict[str, str]) -> None:
         if freq in {"DAILY", "WEEKLY"}:
             _refuse("BYDAY with a number needs FREQ=MONTHLY or FREQ=YEARLY")
         if not all(numbers):
-            _refuse("BYDAY must have a number for each day, or for none")  # the library finds no dates for a mixture
+            _refuse("BYDAY must have a number for each day, or for none")  # dateutil finds no dates if they are mixed
         if max(numbers) > 5 and (freq == "MONTHLY" or "BYMONTH" in parts):
             _refuse("BYDAY must have numbers from 1 to 5 within a month")
 
@@ -124,7 +124,7 @@ def _check_together(parts: dict[str, str]) -> None:
 
 
 def _parse_numbers(parts: dict[str, str], name: str) -> list[int]:
-    """Return the different numbers of a part in ascending order; none if the part is missing."""
+    """Return a rule part's distinct numbers in ascending order, or an empty list if the part is missing."""
     if name not in parts:
         return []
     return sorted({int(value) for value in parts[name].split(",")})
@@ -136,19 +136,19 @@ def _parse_weekdays(parts: dict[str, str]) -> list[rrule.weekday]:
 
     weekdays = []
     for day in parts["BYDAY"].split(","):
-        ordinal = int(day[:-2]) if day[:-2] else None  # the 2 of 2TU
+        ordinal = int(day[:-2]) if day[:-2] else None  # the 2 in 2TU
         weekdays.append(rrule.weekday(_DAYS.index(day[-2:]), ordinal))
     return weekdays
 
 
 def _parse_clock_values(parts: dict[str, str], first: time) -> list[list[int]]:
-    """Return the hours, the minutes and the seconds of a rule. ``first`` supplies the parts that are missing."""
+    """Return a rule's hours, minutes and seconds, each defaulting to its value in ``first``."""
     defaults = {"BYHOUR": first.hour, "BYMINUTE": first.minute, "BYSECOND": first.second}
     return [_parse_numbers(parts, name) or [default] for name, default in defaults.items()]
 
 
 def _parse_until_us(text: str, zone: tzinfo) -> int:
-    """Return the last moment of a rule. A date includes its whole day. Only a time with Z is not local."""
+    """Parse UNTIL into a market time. A bare date includes the whole day, and times are local unless they end in Z."""
     try:
         until = datetime.fromisoformat(text if "T" in text else f"{text}T235959")
     except ValueError as error:
@@ -164,7 +164,7 @@ def _refuse(text: str) -> NoReturn:
 
 
 def get_booked_time(spec: job_pb.JobSpec) -> BookedTime:
-    """Return the time of a job that a series repeats. Raise InvalidField if it has none."""
+    """Return the booked time that a series repeats. Raise InvalidField if the job doesn't have one."""
     booked = find_booked_time(spec.kind, fill_order(job_pb.Job(), spec).stops[:])
     if booked is None:
         raise InvalidField("spec.pickup_after", "is required, or dropoff_after: the series repeats this time of day")
@@ -172,21 +172,21 @@ def get_booked_time(spec: job_pb.JobSpec) -> BookedTime:
 
 
 class Pickups:
-    """The pickups of a rule, as market times in microseconds.
+    """Expands a recurrence rule into pickup times, as market times in microseconds.
 
-    The rule counts in local time, so that a pickup at 8:30 stays at 8:30 when daylight saving time begins or ends. As
-    in RFC 5545, a skipped local time moves later by the length of the gap, and an ambiguous one means its first
-    occurrence.
+    The rule is evaluated in local time, so an 8:30 pickup stays at 8:30 when daylight saving time starts or ends. As
+    in RFC 5545, a non-existent local time is shifted forward by the length of the gap, and an ambiguous one resolves
+    to its first occurrence.
 
-    python-dateutil walks from the start of a rule, and up to the year 9999 if it finds no date. So it only gets one
-    year at a time, and this class applies the parts that span years: INTERVAL, BYSETPOS and UNTIL.
+    python-dateutil iterates from the start of a rule, and as far as the year 9999 if nothing matches. This class
+    therefore expands one year at a time, and applies the parts that span years itself: INTERVAL, BYSETPOS and UNTIL.
 
     Attributes:
-        count: The rule's COUNT, which the caller applies, or None.
+        count: The rule's COUNT, or None. The caller is responsible for enforcing it.
     """
 
     def __init__(self, spec: job_pb.JobSpec, recurrence: series_pb.Recurrence) -> None:
-        """Start at the booked time of the first job, ``spec``. Raise InvalidField for an invalid recurrence."""
+        """Anchor the rule at the booked time in ``spec``. Raise InvalidField if the recurrence is invalid."""
         self._zone = parse_time_zone("recurrence.time_zone", recurrence.time_zone)
         self._spec = spec
         self._first_us = get_booked_time(spec).at_us
@@ -199,8 +199,8 @@ class Pickups:
         self.count = int(parts["COUNT"]) if "COUNT" in parts else None
 
     def iter_since(self, from_us: int) -> Iterator[int]:
-        """Yield the pickups at or after a time, in order. The work does not depend on the age of the rule."""
-        # BYSECOND=0 must not remove the first pickup.
+        """Yield the pickups at or after ``from_us``, in order. The cost does not grow with the age of the rule."""
+        # Ignore the seconds, so that BYSECOND=0 does not exclude the first pickup.
         from_us = max(from_us, to_unix_us(self._first.replace(second=0)))
         for local_times in self._iter_periods(self.to_date(from_us) - timedelta(days=1)):
             for at_us in sorted(map(self._resolve_local_time, local_times)):
@@ -208,21 +208,21 @@ class Pickups:
                     return
                 if at_us >= from_us:
                     yield at_us
-                    from_us = at_us + 1  # two local times are the same moment if the clocks skip one of them
+                    from_us = at_us + 1  # a DST gap can map two local times to the same instant
 
     def to_date(self, time_us: int) -> date:
         """Return the local date of a market time."""
         return _to_local(time_us, self._zone).date()
 
     def build_job(self, pickup_us: int) -> job_pb.JobSpec:
-        """Return the job of a pickup. All its times move alike, so windows keep their length when the clocks change."""
+        """Return the job spec for a pickup. All times shift equally, so DST changes don't alter window lengths."""
         spec = copy_message(self._spec)
         for stamp in find_messages(spec, Timestamp):
             set_time(stamp, timestamp_us(stamp) + pickup_us - self._first_us)
         return spec
 
     def _iter_periods(self, begin: date) -> Iterator[list[datetime]]:
-        """Yield the local times of each day, week, month or year of the rule, without those before ``begin``."""
+        """Yield the local times in each of the rule's periods (days, weeks, months or years), from ``begin`` on."""
         parts = self._parts
         first = self._first.date()
         interval = int(parts.get("INTERVAL", 1))
@@ -233,7 +233,7 @@ class Pickups:
         # Start six days early: the week that contains ``begin`` can start in the previous year.
         years = range((begin - timedelta(days=6)).year, begin.year + SEARCH_YEARS + 1)
         days = (day for year in years for day in self._iter_days(year))
-        if parts["FREQ"] == "WEEKLY":  # as in python-dateutil and rrule.js, the first week begins with the first pickup
+        if parts["FREQ"] == "WEEKLY":  # as in python-dateutil and rrule.js, the first week starts at the first pickup
             days = (day for day in days if day >= first)
 
         first_period = self._to_period(first)
@@ -252,7 +252,7 @@ class Pickups:
             yield local_times
 
     def _to_period(self, day: date) -> int:
-        """Return the number of the day, week, month or year to which a date belongs."""
+        """Return the index of the day, week, month or year that contains a date."""
         match self._parts["FREQ"]:
             case "DAILY":
                 return day.toordinal()
@@ -264,7 +264,7 @@ class Pickups:
                 return day.year
 
     def _iter_days(self, year: int) -> Iterator[date]:
-        """Yield the days of a year that fit the rule's months, weeks and days."""
+        """Yield the dates in a year that match the rule's month, week and day filters."""
         parts = self._parts
         first = self._first
         freq = self._parts["FREQ"]
@@ -272,7 +272,7 @@ class Pickups:
         month_days = _parse_numbers(parts, "BYMONTHDAY")
         weekdays = _parse_weekdays(parts)
 
-        # A rule that names no days takes them from the first pickup.
+        # If the rule does not specify any days, derive them from the first pickup.
         if parts.keys().isdisjoint({"BYDAY", "BYMONTHDAY", "BYYEARDAY", "BYWEEKNO"}):
             if freq == "WEEKLY":
                 weekdays = [rrule.weekday(first.weekday())]
@@ -284,9 +284,9 @@ class Pickups:
         occurrences = rrule.rrule(
             rrule.YEARLY,
             datetime(year, 1, 1),
-            interval=date.max.year,  # so large that the rule ends after this year
+            interval=date.max.year,  # large enough that the rule only covers this year
             wkst=self._week_start,
-            # With months, 2TU means the second Tuesday of a month and not of the year.
+            # With bymonth set, 2TU means the second Tuesday of the month rather than of the year.
             bymonth=months or (None if freq == "YEARLY" else range(1, 13)),
             bymonthday=month_days or None,
             byyearday=_parse_numbers(parts, "BYYEARDAY") or None,
@@ -296,7 +296,7 @@ class Pickups:
         return (occurrence.date() for occurrence in occurrences)
 
     def _resolve_local_time(self, local: datetime) -> int:
-        """Return the market time of a local time. The first pickup can be the second of two equal local times."""
+        """Convert a local time to market time. The first pickup may be the later occurrence of an ambiguous time."""
         fold = self._first.fold if local.date() == self._first.date() else 0
         return to_unix_us(local.replace(tzinfo=self._zone, fold=fold))
 

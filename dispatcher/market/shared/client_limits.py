@@ -20,18 +20,18 @@ from gig.v1 import types_pb2 as types_pb
 
 
 def find_limits_holder(state: MarketState, client_id: str) -> str:
-    """Return the name under which a client's own limits are recorded: their id, or a pseudonym after an erasure."""
+    """Return the key under which a client's custom limits are stored: their ID, or a pseudonym after erasure."""
     return next((name for name in state.standing.get_names(client_id) if name in state.people.own_limits), client_id)
 
 
 def has_lowered_limit(state: MarketState, client_id: str) -> bool:
-    """Return whether an operator allows a client less than the policy does."""
+    """Return whether an operator has set any of the client's limits lower than the policy's."""
     own_limits = state.people.own_limits.get(client_id, policy_pb.ClientLimits())
     return any(limit < getattr(state.policy.client_limits, field.name) for field, limit in own_limits.ListFields())
 
 
 def get_client_limits(state: MarketState, client_id: str) -> policy_pb.ClientLimits:
-    """Return all limits of a client: those that an operator has set, and the policy's for the rest. Do not edit it."""
+    """Return a client's effective limits: the policy's, with any operator overrides. Treat the result as read-only."""
     own_limits = state.people.own_limits.get(find_limits_holder(state, client_id)) if state.people.own_limits else None
     if own_limits is None:
         return state.policy.client_limits
@@ -46,21 +46,21 @@ def _get_job_ids(state: MarketState, client_id: str, group: Group) -> Collection
 
 
 def open_job_count(state: MarketState, client_id: str) -> int:
-    """Return how many placed jobs of a client have not ended."""
+    """Return the number of a client's active and scheduled jobs."""
     return len(_get_job_ids(state, client_id, Group.ACTIVE)) + len(_get_job_ids(state, client_id, Group.SCHEDULED))
 
 
-# --- Refusals
+# --- Enforcing limits
 
 
 def check_open_jobs(state: MarketState, client_id: str, drafts: Drafts) -> None:
-    """Raise ClientLimitReached if the client cannot place another job. Jobs of their series in ``drafts`` count."""
+    """Raise ClientLimitReached if the client cannot place another job, counting their series jobs in ``drafts``."""
     drafted_jobs = sum(event.job_placed.job.client_id == client_id for event in drafts.events)
     check_open_jobs_after(state, client_id, drafted_jobs)
 
 
 def check_open_jobs_after(state: MarketState, client_id: str, new_jobs: int) -> None:
-    """Raise ClientLimitReached if the client could not place another job after this many new ones."""
+    """Raise ClientLimitReached if ``new_jobs`` more jobs would put the client at or over their open job limit."""
     limit = get_client_limits(state, client_id).open_jobs
     if len(state.jobs) + new_jobs >= limit and open_job_count(state, client_id) + new_jobs >= limit:
         text = f"you have reached your limit of {pluralise(limit, 'open job')}: wait until one has ended"
@@ -68,7 +68,7 @@ def check_open_jobs_after(state: MarketState, client_id: str, new_jobs: int) -> 
 
 
 def check_open_quotes(state: MarketState, client_id: str) -> None:
-    """Raise ClientLimitReached if the client cannot get another quote."""
+    """Raise ClientLimitReached if the client has reached their open quote limit."""
     limit = get_client_limits(state, client_id).open_quotes
     if len(_get_job_ids(state, client_id, Group.QUOTED)) >= limit:
         text = f"you have reached your limit of {pluralise(limit, 'open quote')}: wait until one has expired"
@@ -79,7 +79,7 @@ def check_open_quotes(state: MarketState, client_id: str) -> None:
 
 
 def limit_free_cancellations(state: MarketState, job: job_pb.Job, finding: Finding, now_us: int) -> Finding:
-    """Return the finding of a client's cancellation, but without the grace period if the client has used it up."""
+    """Return ``finding``, or a finding of client fault if the client has used up their free cancellations."""
     if job.state not in lifecycle.HELD or finding.fault != job_pb.FAULT_NOBODY:
         return finding
 
@@ -101,15 +101,15 @@ def limit_free_cancellations(state: MarketState, job: job_pb.Job, finding: Findi
 
 # --- Jobs beyond ``trusted_jobs``
 
-# This many recent cancellations, for example to correct an address, do not cost a client their place in the queue.
+# A client can make this many recent cancellations, for example to correct an address, without losing queue priority.
 FORGIVEN_CANCELLATIONS = 2
 
 
 def find_untrusted_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) -> set[str]:
     """Return the untrusted jobs: active jobs beyond their client's allowance that can still be cancelled for free.
 
-    The allowance starts at ``trusted_jobs``, and covers the oldest jobs first. It grows by one for each job that the
-    client has completed lately or can no longer cancel for free. It shrinks by one for each recent cancellation after
+    The allowance starts at ``trusted_jobs`` and covers the oldest jobs first. It grows by one for each job that the
+    client recently completed or can no longer cancel for free, and shrinks by one for each recent cancellation beyond
     the first ``forgiven``.
     """
     if not state.people.own_limits and len(state.jobs) <= state.policy.client_limits.trusted_jobs:
@@ -143,7 +143,7 @@ def find_untrusted_jobs(state: MarketState, now_us: int, *, forgiven: int = 0) -
 
 
 def find_deprioritised_jobs(state: MarketState, queue: Collection[str], now_us: int) -> set[str]:
-    """Return the jobs of a queue that come after all others; none if all jobs belong to one client."""
+    """Return the queued jobs that rank behind all others. The set is empty if all jobs belong to one client."""
     if len(queue) <= 1:
         return set()
 

@@ -16,9 +16,9 @@ from ratings.standing import Breach, Level, find_breaches
 
 
 def find_required_change(state: MarketState, person_id: str) -> rating_pb.StandingChange | None:
-    """Return the change of standing that the rules require now, or None.
+    """Return the change in standing that the rules currently require, or None.
 
-    Rules can only put an account on watch or under review. They never ease a level that a human has set.
+    Rules can only put an account on watch or under review. They never relax a level that was set manually.
     """
     account = state.standing.account(person_id)
     if account.level >= Level.UNDER_REVIEW:
@@ -48,7 +48,7 @@ def find_required_change(state: MarketState, person_id: str) -> rating_pb.Standi
 
 
 def _find_worst_breach(state: MarketState, person_id: str, account: Account) -> Breach | None:
-    """Return the most severe breach of a rule, or None. In a tie, the first rule wins."""
+    """Return the most severe rule breach, or None. Ties go to the first rule."""
     book = state.ratings.of_couriers
     record = book.rated.get(person_id)
     ratings = record.ratings if record is not None else 0
@@ -65,7 +65,7 @@ def _find_worst_breach(state: MarketState, person_id: str, account: Account) -> 
 
 
 def record_conduct(state: MarketState, person_id: str, **counts: float) -> None:
-    """Add to a courier's conduct counts, and record whether a standing rule applies now."""
+    """Increment a courier's conduct counters and re-evaluate the standing rules."""
     if not state.parameters.standing_rules:
         return
 
@@ -78,7 +78,7 @@ def record_conduct(state: MarketState, person_id: str, **counts: float) -> None:
 
 
 def end_unfounded_watches(state: MarketState) -> None:
-    """Record a return to good standing for each account on watch to which no rule applies any longer."""
+    """Schedule a return to good standing for each account on watch that no longer breaches any rule."""
     for person_id, account in state.standing.accounts.items():
         change = find_required_change(state, person_id) if account.level is Level.WATCH else None
         if change is not None and change.after == policy_pb.STANDING_LEVEL_GOOD:
@@ -86,7 +86,7 @@ def end_unfounded_watches(state: MarketState) -> None:
 
 
 def recheck_old_findings(state: MarketState) -> None:
-    """Check the pending findings on scores that have no margin for chance. A snapshot of 0.3.0 can hold them."""
+    """Re-evaluate pending low-score findings that have no margin of error, as found in snapshots from version 0.3.0."""
     for person_id, change in list(state.standing.findings.items()):
         if change.cause == policy_pb.STANDING_CAUSE_SCORE_BELOW and not change.margin:
             _record_finding(state, person_id, find_required_change(state, person_id))

@@ -15,7 +15,7 @@ from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.types_pb2 import Reason
 
 OPERATOR_DECIDED = Reason(code=types_pb.REASON_CODE_OPERATOR_DECIDED)
-# The same, for the fields that hold only text.
+# The same reason as a string, for plain-text fields.
 BY_OPERATOR = format_reason(OPERATOR_DECIDED)
 
 
@@ -23,14 +23,14 @@ AGREED_WITH_OPERATOR = Reason(code=types_pb.REASON_CODE_AGREED_WITH_OPERATOR)
 
 
 class OperatorRequest(Protocol):
-    """A request of an operator. Its ``reason`` goes to the log and to the people concerned."""
+    """An operator's request. Its ``reason`` is recorded in the log and shown to the people affected."""
 
     operator_id: str
     reason: str
 
 
 def require_details(request: InterveneRequest, field: Literal["adjustment", "assignment"]) -> Any:
-    """Return the details that a kind of intervention needs. Raise InvalidField if the request lacks them."""
+    """Return the request field that this kind of intervention requires. Raise InvalidField if it is missing."""
     if not request.HasField(field):
         raise InvalidField(field, "is required for this kind of intervention")
     return getattr(request, field)
@@ -49,17 +49,17 @@ def record_intervention(
     postings: types_pb.Postings | None = None,
     **fields: Any,
 ) -> str:
-    """Draft the record of an intervention, before the events of its effects.
+    """Draft an intervention record. Call this before drafting the events for the intervention's effects.
 
     Args:
-        drafts: The events of the decision.
+        drafts: The decision's draft events.
         kind: The kind of intervention.
         request: The operator's request.
-        postings: The money that the intervention moves, if any.
-        **fields: Further fields of the Intervention message.
+        postings: The intervention's ledger postings, if any.
+        **fields: Additional fields for the Intervention message.
 
     Returns:
-        The id of the decision.
+        The decision ID.
 
     Raises:
         InvalidField: The reason is blank.
@@ -74,5 +74,5 @@ def record_intervention(
 
 
 def get_job_fields(job: job_pb.Job) -> dict[str, Any]:
-    """Return the fields of a record about a job, its client and its courier."""
+    """Return the Intervention fields that identify a job, its client and its courier."""
     return {"job_ids": [job.job_id], "client_id": job.client_id, "courier_id": job.courier_id}

@@ -40,24 +40,24 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from matching.loads import NO_LOAD
 
-# The loads that are accepted without looking for a vehicle that can carry them.
+# Default loads, which are accepted without checking that a vehicle can carry them.
 _DEFAULT_LOADS = NO_LOAD, to_amounts(ONE_PERSON), to_amounts(ONE_PARCEL)
 
 # Treat a requested pickup time up to this far in the past as "now".
 PAST_PICKUP_US = 60 * SECOND
 
-# Size limit for a job's contacts, instructions and items: several events hold them, and lists have up to 500 jobs.
+# Size limit for a job's contacts, instructions and items. Several events copy them, and lists return up to 500 jobs.
 MAX_CONTENT_BYTES = 10_000
-# The most stops on a route.
+# Maximum number of stops on a route.
 MAX_ROUTE_STOPS = 18
-# The most stops of a job, with the removed ones. The ids of added stops thus stay below the pickup's.
+# Maximum number of stops per job, including removed ones. This keeps the IDs of added stops below the pickup's ID.
 MAX_TOTAL_STOPS = 64
 
 # --- Who may act on a job
 
 
 def get_client_job(state: MarketState, job_id: str, client_id: str) -> job_pb.Job:
-    """Return a job of the client. Raise NotFound or NotYours."""
+    """Return a job that belongs to the client. Raise NotFound or NotYours otherwise."""
     job = state.job(job_id)
     if job.client_id != client_id:
         raise NotYours("NOT_YOUR_JOB", f"job {job_id!r} belongs to another client", job_id=job_id)
@@ -80,7 +80,7 @@ def get_held_job(state: MarketState, job_id: str, courier_id: str) -> job_pb.Job
 
 
 def get_picked_up_job(state: MarketState, job_id: str, courier_id: str, addition: str) -> job_pb.Job:
-    """Return a job that the courier has picked up and not finished. The error names the courier's ``addition``."""
+    """Return a job that the courier has picked up and not finished. ``addition`` is used in the error message."""
     job = get_held_job(state, job_id, courier_id)
     if job.state != lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is not picked up yet: report PICKED_UP before you add {addition}"
@@ -91,7 +91,7 @@ def get_picked_up_job(state: MarketState, job_id: str, courier_id: str, addition
 def get_job_or_past(
     state: MarketState, job_id: str, past: commands.PastJob | None, *, needs_events: bool = False
 ) -> job_pb.Job:
-    """Return a job from memory, or else the ``past`` job that was read from the database. Raise NotInMemory."""
+    """Return a job from memory, falling back to ``past`` from the database. Raise NotInMemory if neither exists."""
     job = state.jobs.get(job_id)
     if job is not None:
         return job
@@ -101,7 +101,7 @@ def get_job_or_past(
 
 
 def check_open(job: job_pb.Job, stop: job_pb.JobStop, reason: str = "STOP_REPORTED") -> None:
-    """Raise WrongState with this reason unless a stop is still to make."""
+    """Raise WrongState with the given reason code unless the stop is still open."""
     if stop.state == job_pb.STOP_STATE_OPEN:
         return
 
@@ -112,7 +112,7 @@ def check_open(job: job_pb.Job, stop: job_pb.JobStop, reason: str = "STOP_REPORT
 
 
 def check_stop_count(job: job_pb.Job) -> None:
-    """Raise WrongState if people have added more stops to a job than it can hold. The market can still add its own."""
+    """Raise WrongState if users have added too many stops to a job. The market itself may exceed the limits."""
     if len(get_route(job)) > MAX_ROUTE_STOPS or len(job.stops) > MAX_TOTAL_STOPS:
         text = (
             f"a job can have {MAX_ROUTE_STOPS} stops, and {MAX_TOTAL_STOPS} with the removed ones: "
@@ -122,7 +122,7 @@ def check_stop_count(job: job_pb.Job) -> None:
 
 
 def _build_ended_error(state: MarketState, job: job_pb.Job) -> WrongState:
-    """Return the error for a report on a job that has ended, with advice if lost contact was the cause."""
+    """Build the error for a report on a finished job, with advice if lost contact or an operator ended it."""
     name = lifecycle.state_name(job.state)
     text = f"job {job.job_id!r} is {name}"
     if lifecycle.is_lost(job):
@@ -137,11 +137,11 @@ def _build_ended_error(state: MarketState, job: job_pb.Job) -> WrongState:
     return WrongState("JOB_ENDED", text, job_id=job.job_id, state=name)
 
 
-# --- Which jobs the market accepts
+# --- Job validation
 
 
 def resolve_goods(state: MarketState, client_id: str, spec: job_pb.JobSpec) -> types_pb.Goods.ValueType:
-    """Return what a delivery carries: from the JobSpec, else from the client's profile, else from the policy."""
+    """Return a delivery's goods type from the JobSpec, falling back to the client's profile and then the policy."""
     profile = state.people.profiles.get(client_id)
     policy = state.policy
     client_goods = profile.goods if profile else types_pb.GOODS_UNSPECIFIED
@@ -163,22 +163,22 @@ def check_job(
     by_operator: bool = False,
     may_leave_map: bool = False,
 ) -> None:
-    """Check that the market accepts a job. Everything that makes or alters one calls this.
+    """Validate a new or changed job. Every code path that creates or modifies a job calls this.
 
-    ``trips.fill_trip`` then finds out whether a route exists.
+    Whether a route exists is checked afterwards, by ``trips.fill_trip``.
 
     Args:
-        state: The market's state.
+        state: The market state.
         job: The new or changed job.
         now_us: The market time, in microseconds.
-        before: The job without the change. Newer rules do not apply to its unchanged parts.
-        is_quoted: The client asked earlier, so the earliest pickup may have passed, and the places were near enough to
-            streets.
-        by_operator: An operator acts, so the client's account does not matter.
-        may_leave_map: Stops may be at any distance from the map's streets.
+        before: The job before the change. Unchanged parts are exempt from newer rules.
+        is_quoted: Whether the job was quoted earlier. If so, its earliest pickup time may have passed, and its stops
+            are already known to be near a street.
+        by_operator: Whether an operator made the request, in which case the client's standing is ignored.
+        may_leave_map: Whether stops may be any distance from the street network.
 
     Raises:
-        InvalidField: The order is not acceptable. The error names a field of ``spec``.
+        InvalidField: The order is invalid. The error refers to a field in ``spec``.
         WrongState: Intake is paused, or the client's account is restricted.
     """
     if state.zones.zones:
@@ -217,7 +217,7 @@ def check_job(
 
 @contextmanager
 def translate_quote_errors(**metadata: str) -> Iterator[None]:
-    """Turn an error about a field of a quote into WrongState: the request that accepts the quote has no such field."""
+    """Convert InvalidField to WrongState, because the field belongs to the quote, not to the request accepting it."""
     try:
         yield
     except InvalidField as error:
@@ -234,9 +234,9 @@ def rename_error_field(field: str) -> Iterator[None]:
 
 
 def _iter_stop_uses(job: job_pb.Job) -> Iterator[tuple[int, str, types_pb.Position]]:
-    """Yield the rank of each stop with what happens there, "pickup" or "dropoff" or both, and its position.
+    """Yield ``(rank, use, position)`` for each stop, where ``use`` is "pickup" or "dropoff". A stop can yield both.
 
-    A stop that names no load counts as a drop-off, because something can leave the vehicle there.
+    A later stop with no declared load counts as a drop-off, because something may be unloaded there.
     """
     for rank, stop in enumerate_route(job):
         loads = rank == FIRST or stop.loaded.ListFields()
@@ -247,20 +247,20 @@ def _iter_stop_uses(job: job_pb.Job) -> Iterator[tuple[int, str, types_pb.Positi
 
 
 def check_at_most(state: MarketState, field: str, at_us: int, latest_us: int, reason: str) -> None:
-    """Raise InvalidField for a time after ``latest_us``."""
+    """Raise InvalidField if ``at_us`` is later than ``latest_us``."""
     if at_us > latest_us:
         raise InvalidField(field, f"must be at most {format_moment(latest_us, state.time_zone)}", reason)
 
 
 def check_zones(zones: ZoneSet, position: types_pb.Position, end: str, field: str) -> None:
-    """Raise InvalidField for ``field`` if the zones forbid this ``end`` of a trip there: "pickup" or "dropoff"."""
+    """Raise InvalidField for ``field`` if the zones forbid this ``end`` ("pickup" or "dropoff") at ``position``."""
     refusal = zones.find_refusal(position.latitude, position.longitude, end)
     if refusal:
         raise InvalidField(field, refusal, "ZONE")
 
 
 def find_pause(state: MarketState, position: types_pb.Position, pickup_us: int) -> types_pb.IntakePause | None:
-    """Return the pause that forbids a pickup at a place and market time (microseconds), or None."""
+    """Return the intake pause that blocks a pickup at this position and market time (microseconds), or None."""
     if not state.pauses:
         return None
 
@@ -285,7 +285,7 @@ def _check_intake(state: MarketState, job: job_pb.Job, before: job_pb.Job | None
 
 
 def _count_paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> Counter[str]:
-    """Count by zone the open stops that load during a pause, if the courier starts now from the last reached stop."""
+    """Count the remaining pickups that fall in a pause, by zone, if the courier left the last reached stop now."""
     visits = build_visits(job, state.job_rules.default_service_us)
     passed = count_passed_stops(job)
     start = visits[max(passed - 1, FIRST)].point
@@ -309,10 +309,10 @@ def _count_paused_pickups(state: MarketState, job: job_pb.Job, now_us: int) -> C
 def _check_windows(
     state: MarketState, job: job_pb.Job, before: job_pb.Job | None, now_us: int, *, is_quoted: bool
 ) -> None:
-    """Raise InvalidField for a time in the past, beyond the policy's horizon, or in contradiction to another.
+    """Raise InvalidField if a time is in the past, is beyond the policy's horizon or conflicts with another time.
 
-    The latest time of a stop must be after the earliest times of this stop and of all stops before it. Times from
-    ``before`` may have passed, unless the job now begins at another time.
+    A stop's latest time must be after its own earliest time and those of all preceding stops. Times carried over from
+    ``before`` may be in the past, unless the job's start time has changed.
     """
     start_us = ordered_start_us(job)
     max_start_us = now_us + state.job_rules.schedule_horizon_us
@@ -354,7 +354,7 @@ def _check_windows(
 
 
 def _check_content(job: job_pb.Job) -> None:
-    """Raise InvalidField if the texts of a job are too long together."""
+    """Raise InvalidField if a job's stop details and items together exceed MAX_CONTENT_BYTES."""
     details = [stop.details for stop in get_route(job) if stop.purpose not in (SECOND_ATTEMPT, RETURN)]
     size = sum([part.ByteSize() for part in details + job.items[:]])
     if size > MAX_CONTENT_BYTES:

@@ -23,12 +23,12 @@ from gig.v1.events_pb2 import StopReport
 from gig.v1.snapshot_pb2 import InterruptedJob
 
 COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
-# How many late reports of one step can wait, each with another amount.
+# Maximum number of pending late reports for the same step, each with a different amount.
 MAX_REPORT_VERSIONS = 3
 
 
 def find_courier_part(state: MarketState, job: job_pb.Job, courier_id: str) -> InterruptedJob | None:
-    """Return a copy of what the market knows about a courier's work on a job, or None if they never held it."""
+    """Return a copy of the courier's work record for a job, or None if it was never assigned to them."""
     interrupted = state.incidents.find_interrupted(job.job_id, courier_id)
     if job.courier_id != courier_id or not job.HasField("assign_time"):
         return copy_message(interrupted) if interrupted else None
@@ -44,12 +44,12 @@ def find_courier_part(state: MarketState, job: job_pb.Job, courier_id: str) -> I
 
 
 def is_about_bill(report: StopReport) -> bool:
-    """Return whether a late report prices a ride again or adds an expense. Such a report has no step."""
+    """Return whether a late report reprices a ride or adds an expense. Such reports have no progress step."""
     return report.ends_here or report.HasField("meter_minor_units") or report.HasField("expense")
 
 
 def find_meter(work: InterruptedJob) -> int | None:
-    """Return the last taximeter amount among a courier's accepted and waiting reports, in minor units, or None."""
+    """Return the latest taximeter amount in a courier's accepted and pending reports, in minor units, or None."""
     amounts = [
         report.meter_minor_units for report in (*work.recorded, *work.waiting) if report.HasField("meter_minor_units")
     ]
@@ -57,14 +57,14 @@ def find_meter(work: InterruptedJob) -> int | None:
 
 
 def list_waiting_expenses(work: InterruptedJob) -> list[job_pb.Expense]:
-    """Return the expenses of a courier that wait for an operator."""
+    """Return the courier's expenses that are awaiting an operator's decision."""
     return [report.expense for report in work.waiting if report.HasField("expense")]
 
 
 def view_as_reported(job: job_pb.Job, work: InterruptedJob) -> job_pb.Job:
-    """Return a job with the bill that its courier presents at the last stop: with their late meter and expenses.
+    """Return a copy of the job as its courier bills it at the last stop, with their late meter amount and expenses.
 
-    Without either, return the job itself.
+    If there are neither, return the job itself.
     """
     meter = find_meter(work)
     expenses = [*job.expenses, *list_waiting_expenses(work)]
@@ -103,7 +103,7 @@ def keep_late_fare(
 def draft_late_reports(
     job: job_pb.Job, work: InterruptedJob, reports: list[StopReport], reason: str, drafts: Drafts
 ) -> None:
-    """Draft a late report, which is the last of ``reports``. Raise WrongState if it was refused, or sent too often."""
+    """Draft a late report, the last item in ``reports``. Raise WrongState if it was rejected or resent too often."""
     report = reports[LAST]
     key = (report.stop, report.step)
     refused_keys = [(other.stop, other.step) for other in work.refused]

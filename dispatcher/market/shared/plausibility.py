@@ -112,14 +112,14 @@ def find_implausible_facts(
     update: commands.PositionUpdate | None,
     at_us: int,
 ) -> list[transparency_pb.ImplausibleFact]:
-    """Return a fact for each plausibility bound that a report about a stop exceeds.
+    """Return an ImplausibleFact for each plausibility check that a stop report fails.
 
     Args:
-        state: The market's state.
+        state: The market state.
         job: The job before the report.
         step: The reported step.
         visit: The stop that the report is about.
-        update: The courier's newest position, which may be later than the step.
+        update: The courier's latest position, which may have been recorded after the step.
         at_us: The market time at which the step happened.
     """
     violations = []
@@ -147,7 +147,7 @@ def find_implausible_facts(
 
 
 def find_implausible_return(job: job_pb.Job, choice: courier_pb.Progress) -> list[transparency_pb.ImplausibleFact]:
-    """Return a fact if a courier moves the return away from the sender. This check applies under every policy."""
+    """Return an ImplausibleFact if a courier redirects a return away from the sender, regardless of the policy."""
     if choice.step != courier_pb.PROGRESS_STEP_RETURN or not choice.HasField("place"):
         return []
 
@@ -161,8 +161,8 @@ def find_implausible_return(job: job_pb.Job, choice: courier_pb.Progress) -> lis
 def _check_reach(
     check: transparency_pb.PlausibilityCheck.ValueType, bounds: Plausibility, start: Point, end: Point, elapsed_us: int
 ) -> list[transparency_pb.ImplausibleFact]:
-    """Return one fact if a courier cannot get from ``start`` to ``end`` in this time, and otherwise no fact."""
-    # The speed is measured between two steps, and both can be reported away from their stops.
+    """Return one ImplausibleFact if ``end`` is too far from ``start`` for the elapsed time, otherwise an empty list."""
+    # Speed is measured between two reports, and either may be made some distance from its stop.
     inexact_ends = 2 if check == SPEED else 1
     metres = scalar_great_circle_m(*start, *end)
     max_metres = inexact_ends * bounds.stop_distance_metres + bounds.max_speed_mps * elapsed_us / SECOND
@@ -180,9 +180,9 @@ def _check_reach(
 
 
 def flag_progress(state: MarketState, flag: transparency_pb.ProgressFlag, now_us: int, drafts: Drafts) -> None:
-    """Draft the flag of a report, with a review.
+    """Flag a report and attach the flag to a review.
 
-    Later flags are added to the open review of the courier's flags while its text is not full.
+    If the courier already has an open review of flags, the flag is appended to it until its statement is full.
     """
     body, flag_review = draft_flag(state, flag, drafts)
     review = _find_shared_review(state, flag.courier_id)
@@ -204,7 +204,7 @@ def flag_progress(state: MarketState, flag: transparency_pb.ProgressFlag, now_us
 def draft_flag(
     state: MarketState, flag: transparency_pb.ProgressFlag, drafts: Drafts
 ) -> tuple[events_pb.ProgressFlagged, transparency_pb.Review]:
-    """Draft a flag. Return its event, which still needs the id of a review, and a review that could be opened."""
+    """Draft a flag. Return its event, with ``review_id`` still unset, and a review that the caller may open."""
     event = drafts.add(progress_flagged=events_pb.ProgressFlagged(flag=flag))
     body = event.progress_flagged
     body.flag.policy_version = state.policy.version
@@ -223,7 +223,7 @@ def draft_flag(
 def find_flag_review(
     state: MarketState, courier_id: str, decision: transparency_pb.Decision
 ) -> transparency_pb.Review | None:
-    """Return the open review that decides about a flag, or None."""
+    """Return the open review that covers a flag, or None."""
     for review in _list_flag_reviews(state, courier_id):
         if review.decision_id == decision.decision_id:
             return review
@@ -234,12 +234,12 @@ def find_flag_review(
 
 
 def _find_shared_review(state: MarketState, courier_id: str) -> transparency_pb.Review | None:
-    """Return the open review that collects a courier's flags without held money, or None."""
+    """Return the open review shared by all of a courier's flags that do not involve held money, or None."""
     return next((review for review in _list_flag_reviews(state, courier_id) if not holds_money(review)), None)
 
 
 def _list_flag_reviews(state: MarketState, courier_id: str) -> list[transparency_pb.Review]:
-    """Return the open reviews of a courier's flags, the newest first."""
+    """Return the open reviews of a courier's flags, newest first."""
     reviews = reversed(state.reviews.open.values())
     return [
         review
@@ -249,7 +249,7 @@ def _list_flag_reviews(state: MarketState, courier_id: str) -> list[transparency
 
 
 def _is_hold(flag: transparency_pb.ProgressFlag) -> bool:
-    """Return whether a flag is about held money. Such a flag names no reported step."""
+    """Return whether a flag concerns held money. Such flags have no reported step."""
     return flag.step not in _STEP_TEXTS
 
 
@@ -258,7 +258,7 @@ def _is_interrupted(flag: transparency_pb.ProgressFlag) -> bool:
 
 
 def describe_flag(flag: transparency_pb.ProgressFlag, language: Language = ENGLISH, job: str = "") -> str:
-    """Describe the flag, for the courier and for the human who checks it. ``job`` names the job instead of its id."""
+    """Describe a flag for the courier and the reviewer. ``job`` is an optional label that replaces the job ID."""
     job = job or flag.job_id
     reasons = language.gettext(", and ").join(_describe_fact(fact, language) for fact in flag.facts)
 
@@ -283,7 +283,7 @@ def describe_flag(flag: transparency_pb.ProgressFlag, language: Language = ENGLI
 
 
 def describe_consequence(flag: transparency_pb.ProgressFlag, language: Language = ENGLISH) -> str:
-    """Tell the courier what follows from the flag."""
+    """Return a message that explains the flag's consequences to the courier."""
     if _is_hold(flag):
         return language.gettext("A human will check it, and decide whether you get the money.")
     if _is_interrupted(flag):

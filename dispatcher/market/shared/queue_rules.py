@@ -16,13 +16,13 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 
-# A job that ends with one of these faults before its pickup does not cost the courier their place.
+# The courier keeps their place in the queue if a job ends before pickup with one of these faults.
 _FAULTS_OF_OTHERS = (job_pb.FAULT_NOBODY, job_pb.FAULT_CLIENT, job_pb.FAULT_PLATFORM)
 
 
 @decides(commands.ObserveQueues)
 def observe(state: MarketState, request: commands.ObserveQueues, context: Context) -> str:
-    """Let free couriers join the queue of the zone that they are in, and remove couriers who have left it."""
+    """Add free couriers to their current zone's queue, and remove couriers who have left the zone."""
     names = state.zones.queue_names
     changes = _QueueChanges(state, context)
 
@@ -51,7 +51,7 @@ def observe(state: MarketState, request: commands.ObserveQueues, context: Contex
 
 
 def _find_demotion_reason(policy: policy_pb.QueuePolicy, place: QueuePlace) -> str:
-    """Return why the policy moves a courier to the end of the queue; empty if it does not."""
+    """Return why the policy sends a courier to the back of the queue, or an empty string if it does not."""
     if policy.no_shows and place.no_shows >= policy.no_shows:
         return "did not answer offers"
     if policy.declines and place.declines >= policy.declines:
@@ -60,14 +60,14 @@ def _find_demotion_reason(policy: policy_pb.QueuePolicy, place: QueuePlace) -> s
 
 
 def leave_zone_queues(state: MarketState, courier_id: str, reason: str, drafts: Drafts) -> None:
-    """Remove a courier from the queue that they are in, if any."""
+    """Remove a courier from their zone queue, if they are in one."""
     zone = state.zone_queues.zone_of.get(courier_id)
     if zone is not None:
         _QueueChanges(state, drafts).leave(courier_id, zone, reason)
 
 
 def start_return_time(courier: courier_pb.Courier, ending: object, now_us: int) -> None:
-    """Update the kept place of a courier who no longer has a job. ``ending``: the body of the event that took it."""
+    """Set the deadline to reclaim a queue place, or forfeit it. ``ending`` is the event body that removed the job."""
     if not isinstance(ending, events_pb.JobCancelled | events_pb.JobReleased) or ending.fault not in _FAULTS_OF_OTHERS:
         courier.ClearField("kept_place")
     elif not courier.job_ids:
@@ -76,7 +76,7 @@ def start_return_time(courier: courier_pb.Courier, ending: object, now_us: int) 
 
 
 def stop_return_time(courier: courier_pb.Courier, now_us: int) -> None:
-    """Update the kept place of a courier who accepts another job: it depends on that job, unless its time is up."""
+    """Stop the clock on a kept queue place when the courier takes another job, or forfeit it if time has run out."""
     if 0 < timestamp_us(courier.kept_place.return_by_time) < now_us:
         courier.ClearField("kept_place")
     else:
@@ -84,16 +84,16 @@ def stop_return_time(courier: courier_pb.Courier, now_us: int) -> None:
 
 
 class _QueueChanges:
-    """Drafts one command's queue changes. A courier who leaves or returns gets their rank from before the command."""
+    """Drafts one command's queue changes. Leaving and returning couriers are ranked against the pre-command queue."""
 
     def __init__(self, state: MarketState, drafts: Drafts) -> None:
         self._state = state
         self._drafts = drafts
-        # By zone: change of the queue's length by the events drafted so far.
+        # Net change in each zone's queue length from the events drafted so far.
         self._length_changes: Counter[str] = Counter()
 
     def join(self, courier_id: str, zone: str, kept_ticket: int = 0) -> None:
-        """Add a courier at the end, or at the place that was kept for them."""
+        """Add a courier to the back of the queue, or restore the place that was kept for them."""
         queue = self._state.zone_queues.by_zone.get(zone, ZoneQueue())
         rank = queue.count_ahead(kept_ticket) if kept_ticket else len(queue) + self._length_changes[zone]
         self._length_changes[zone] += 1

@@ -17,7 +17,7 @@ OFFERED = job_pb.RESERVATION_STATE_OFFERED
 AGREED = job_pb.RESERVATION_STATE_AGREED
 CONFIRMING = job_pb.RESERVATION_STATE_CONFIRMING
 CONFIRMED = job_pb.RESERVATION_STATE_CONFIRMED
-# States in which a courier holds the job.
+# States in which a courier has reserved the job.
 RESERVED = frozenset({AGREED, CONFIRMING, CONFIRMED})
 
 
@@ -27,19 +27,19 @@ def is_reserved(job: job_pb.Job) -> bool:
 
 
 def is_pinned_to_employee(state: MarketState, job: job_pb.Job) -> bool:
-    """Return whether a courier who is paid by the hour has reserved a job. Such a reservation does not lapse."""
+    """Return whether a job is reserved by an hourly-paid courier. Such reservations do not lapse."""
     return is_reserved(job) and state.will_be_hourly(job.reservation.courier_id)
 
 
 def is_immediate(state: MarketState, job: job_pb.Job) -> bool:
-    """Return whether a job has been due and in the queue. If it is reserved, it begins as soon as its courier can."""
+    """Return whether a job has already fallen due and been queued. If reserved, it starts once its courier is free."""
     return timestamp_us(job.queue_time) >= state.queue_time_us(job)
 
 
 def get_scheduling_policy(state: MarketState, job: job_pb.Job) -> policy_pb.SchedulingPolicy:
-    """Return the scheduling settings for a job, from the newest policy that offers jobs ahead of time.
+    """Return a job's scheduling settings, taken from the latest policy that enables advance offers.
 
-    So a reservation and its open offer keep their times if a policy switches such offers off.
+    This way, a reservation and its open offer keep their deadlines if a later policy disables advance offers.
     """
     sections = [policy.matching.scheduling for policy in reversed(state.policies_since(job.policy_version))]
     scheduling = next((section for section in sections if section.HasField("offer_ahead")), sections[0])
@@ -47,21 +47,21 @@ def get_scheduling_policy(state: MarketState, job: job_pb.Job) -> policy_pb.Sche
 
 
 def overdue_us(state: MarketState, job: job_pb.Job) -> int:
-    """Return the market time after which the pickup of a reserved job is too late."""
+    """Return the market time after which a reserved job's pickup is overdue."""
     latest_us = max(due_pickup_us(job), can_wait_until_us(job, state.job_rules, state.visits[job.job_id]))
     return latest_us + duration_us(get_scheduling_policy(state, job).slack)
 
 
 def last_offer_us(policy: policy_pb.Policy, job: job_pb.Job) -> int:
-    """Return the market time after which a scheduled job is no longer offered ahead of time."""
+    """Return the market time after which a scheduled job is no longer offered in advance."""
     scheduling = policy.matching.scheduling
     return due_pickup_us(job) - duration_us(scheduling.confirm_before) - duration_us(scheduling.time_to_answer)
 
 
 def compute_next_search_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: int) -> int | None:
-    """Return when the market next looks for a courier for a scheduled job that nobody has reserved.
+    """Return when the market will next search for a courier for an unreserved scheduled job.
 
-    Return None if it does not look before the job joins the queue, at the lead time of the policy.
+    Return None if there will be no search before the job is queued at the policy's lead time.
     """
     scheduling = policy.matching.scheduling
     pickup_us = due_pickup_us(job)
@@ -71,16 +71,16 @@ def compute_next_search_us(policy: policy_pb.Policy, job: job_pb.Job, now_us: in
 
 
 def list_reserved_jobs(state: MarketState, courier_id: str) -> list[job_pb.Job]:
-    """Return the scheduled jobs that a courier has reserved, by pickup time."""
+    """Return the scheduled jobs that a courier has reserved, sorted by pickup time."""
     jobs = (state.jobs[job_id] for job_id in state.reserved.get(courier_id, ()))
     return sorted(jobs, key=lambda job: (due_pickup_us(job), job.job_id))
 
 
-# --- Updates, for events and snapshots
+# --- State updates, used when applying events and loading snapshots
 
 
 def schedule_next_decision(state: MarketState, job: job_pb.Job, at_us: int | None) -> None:
-    """Schedule the next decision about a scheduled job at a market time, or clear it with None."""
+    """Schedule a job's next reservation decision for market time ``at_us``, or cancel it if that is None."""
     if at_us is None:
         job.reservation.ClearField("next_time")
         return
@@ -90,13 +90,13 @@ def schedule_next_decision(state: MarketState, job: job_pb.Job, at_us: int | Non
 
 
 def hold(state: MarketState, job: job_pb.Job) -> None:
-    """Add a job to those that its courier has reserved."""
+    """Add a job to its courier's reservations."""
     state.reserved.setdefault(job.reservation.courier_id, {})[job.job_id] = None
     update_reserved_columns(state, job.reservation.courier_id)
 
 
 def reopen(state: MarketState, job: job_pb.Job) -> None:
-    """Let a scheduled job look for a courier again, after an offer or a reservation has ended."""
+    """Resume the search for a courier after a scheduled job's offer or reservation has ended."""
     drop(state, job)
     job.reservation.state = OPEN
     schedule_next_decision(state, job, compute_next_search_us(state.policy, job, state.time_us))
@@ -104,7 +104,7 @@ def reopen(state: MarketState, job: job_pb.Job) -> None:
 
 
 def reschedule(state: MarketState, job: job_pb.Job) -> None:
-    """Plan the next steps of a scheduled job that is not reserved or offered, after a new time or policy."""
+    """Reschedule a job that is neither reserved nor offered, after its pickup time or the policy has changed."""
     if compute_next_search_us(state.policy, job, state.time_us) is None:
         drop(state, job)
         state.due.push(state.queue_time_us(job), Due.QUEUE, job.job_id)
@@ -113,7 +113,7 @@ def reschedule(state: MarketState, job: job_pb.Job) -> None:
 
 
 def drop(state: MarketState, job: job_pb.Job) -> None:
-    """Remove the reservation of a job, or its open offer."""
+    """Remove a job's reservation or its open reservation offer."""
     if not job.HasField("reservation"):
         return
 
@@ -130,9 +130,9 @@ def drop(state: MarketState, job: job_pb.Job) -> None:
 
 
 def update_reserved_columns(state: MarketState, courier_id: str) -> None:
-    """Update the columns of the courier's next reserved pickup."""
+    """Update the columns that store the courier's next reserved pickup."""
     number = state.courier_index.get(courier_id)
-    if number is None:  # the first shift sets them
+    if number is None:  # the columns are set when the courier's first shift starts
         return
 
     jobs = list_reserved_jobs(state, courier_id)

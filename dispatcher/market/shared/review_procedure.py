@@ -18,28 +18,28 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 # --- Opinions and parties
 
 MAX_OPINIONS = 3
-# Character limit for all statements of a review. Reviewers read them together, and each list of reviews holds them.
+# Character limit for a review's combined statements, which reviewers read in full and every review listing includes.
 MAX_STATEMENT_CHARS = 20_000
 
 
 def count_needed_opinions(initial_count: int, opinions: Sequence[transparency_pb.ReviewOpinion]) -> int:
-    """Return how many opinions a review needs: as many as when it was opened, or three if the first two differ."""
+    """Return how many opinions a review needs: ``initial_count``, or three if the opinions so far disagree."""
     differ = len({(opinion.outcome, opinion.level) for opinion in opinions}) > 1
     return MAX_OPINIONS if differ else initial_count
 
 
 def fits_statement(review: transparency_pb.Review, statement: str) -> bool:
-    """Return whether a statement can be added to a review."""
+    """Return whether a statement can be appended to a review without exceeding the length limit."""
     return len(review.statement) + len(statement) <= MAX_STATEMENT_CHARS
 
 
 def holds_money(review: transparency_pb.Review) -> bool:
-    """Return whether a review decides about held money."""
+    """Return whether a review concerns held money."""
     return bool(review.held_pay or review.held_charges)
 
 
 def describe_review_kind(review: transparency_pb.Review) -> str:
-    """Return what a review is about, in a few words."""
+    """Return a short label for what a review is about."""
     if not holds_money(review):
         return format_choice(transparency_pb.ReviewKind, review.kind)
     if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
@@ -48,15 +48,15 @@ def describe_review_kind(review: transparency_pb.Review) -> str:
 
 
 def find_parties(state: MarketState, review: transparency_pb.Review, named_ids: Iterable[str] = ()) -> set[str]:
-    """Return the ids of the parties to a new review, who have a conflict of interest.
+    """Return the IDs of the parties to a new review, that is, the people with a conflict of interest.
 
-    The parties are the people in the review's fields and in ``named_ids``. If the review is about a job that is still
-    in memory, its client and each courier who held it or was offered it are parties too.
+    These are the people in the review's fields and in ``named_ids``. If the review concerns a job that is still in
+    memory, they also include its client and every courier who was assigned or offered the job.
 
     Args:
-        state: The market's state.
+        state: The market state.
         review: The review to open.
-        named_ids: The ids of the people who appear in the contested decision.
+        named_ids: The IDs of the people mentioned in the contested decision.
     """
     job_people = find_involved_people(state, [review.job_id]) if review.job_id else set()
     return {*iter_person_ids(review), *named_ids, *job_people} - {""}
@@ -73,9 +73,9 @@ def is_party(state: MarketState, review: transparency_pb.Review, person_id: str,
 
 
 def find_involved_jobs(state: MarketState, person_id: str) -> set[str]:
-    """Return the jobs in the market's memory that a person placed, held or was offered.
+    """Return the IDs of the in-memory jobs that a person placed, was assigned or was offered.
 
-    The person must not review anybody involved in these jobs. Older jobs are only in the database tables.
+    The person must not review anyone involved in these jobs. Older jobs exist only in the projections.
     """
     job_ids = {job_id for job_id, job in state.jobs.items() if person_id in (job.client_id, job.courier_id)}
     job_ids |= {job_id for job_id, exclusions in state.offers.exclusions.items() if person_id in exclusions}
@@ -86,7 +86,7 @@ def find_involved_jobs(state: MarketState, person_id: str) -> set[str]:
 
 
 def find_involved_people(state: MarketState, job_ids: Collection[str]) -> set[str]:
-    """Return everybody who placed or held one of these jobs, or was offered it."""
+    """Return the IDs of everyone who placed, was assigned or was offered any of these jobs."""
     job_id_set = set(job_ids)
     people = {courier_id for courier_id, offered_ids in _iter_offers(state) if not job_id_set.isdisjoint(offered_ids)}
     for job_id in job_id_set:
@@ -99,14 +99,14 @@ def find_involved_people(state: MarketState, job_ids: Collection[str]) -> set[st
 
 
 def _iter_offers(state: MarketState) -> Iterator[tuple[str, Sequence[str]]]:
-    """Yield the courier and the jobs of each offer in the market's memory."""
+    """Yield the courier ID and job IDs of each offer in memory."""
     for offer in state.offers.open.values():
         yield offer.courier_id, [offered.job_id for offered in offer.jobs]
     for closed in state.offers.closed.values():
         yield closed.courier_id, closed.job_ids
 
 
-# --- Opening
+# --- Opening a review
 
 
 def open_review(
@@ -115,11 +115,11 @@ def open_review(
     """Draft a new review and return it.
 
     Args:
-        state: The market's state.
-        drafts: The events of the decision.
+        state: The market state.
+        drafts: The decision's draft events.
         now_us: The market time, in microseconds.
-        review: Its kind, subject, decision and statement. The other fields are filled in.
-        named_ids: The ids of the people who appear in the contested decision.
+        review: The review, with its kind, subject, decision and statement set. The remaining fields are filled in.
+        named_ids: The IDs of the people mentioned in the contested decision.
     """
     party_ids = sorted(find_parties(state, review, named_ids))
     event = drafts.add(review_opened=events_pb.ReviewOpened(review=review, party_ids=party_ids))
@@ -137,6 +137,6 @@ def open_review(
 
 
 def _draw_basis_points(state: MarketState, sequence: int) -> int:
-    """Return a number below BASIS_POINTS that follows from the market's secret, so that nobody can predict it."""
+    """Return a number below BASIS_POINTS, derived from the market's secret so that it cannot be predicted."""
     data = keyed_hash(state.secret, pack(("second opinion", str(sequence))))
     return int.from_bytes(data, "big") % BASIS_POINTS

@@ -12,19 +12,19 @@ from gig.v1.policy_pb2 import Policy, Tariff
 
 
 def check_tariff_zones(tariffs: Iterable[Tariff], zones: ZoneSet, field: str) -> None:
-    """Raise InvalidField if one of the tariffs in a ``field`` names an unknown zone."""
+    """Raise InvalidField if any tariff in ``field`` refers to an unknown zone."""
     for path, name in _find_unknown_zones(tariffs, zones):
         raise InvalidField(field + path, f"there is no zone {name!r}: publish the zone first", "UNKNOWN_ZONE")
 
 
 def check_policy_zones(policy: Policy, zones: ZoneSet) -> None:
-    """Raise InvalidField if the fares or the pay of a policy name an unknown zone."""
+    """Raise InvalidField if a policy's fare or pay tariffs refer to an unknown zone."""
     check_tariff_zones(policy.fares, zones, "policy.fares")
     check_tariff_zones(policy.pays, zones, "policy.pays")
 
 
 def check_priced_zones_stay(state: MarketState, zones: ZoneSet) -> None:
-    """Raise InvalidField if new ``zones`` lack one that has a price. Jobs would silently cost something else."""
+    """Raise InvalidField if the new ``zones`` omit a priced zone, which would silently change job prices."""
     for owner, tariffs in _iter_current_tariffs(state):
         for _, name in _find_unknown_zones(tariffs, zones):
             text = f"{owner} has a price for the zone {name!r}: keep the zone, or remove the price first"
@@ -32,7 +32,7 @@ def check_priced_zones_stay(state: MarketState, zones: ZoneSet) -> None:
 
 
 def _iter_current_tariffs(state: MarketState) -> Iterator[tuple[str, Iterable[Tariff]]]:
-    """Yield the present and the announced tariffs, with the name of their owner."""
+    """Yield ``(owner, tariffs)`` for the current policy, any announced policy and each client with custom fares."""
     yield "the policy", [*state.policy.fares, *state.policy.pays]
     if state.policy_history.announced is not None:
         yield (
@@ -48,7 +48,7 @@ def _iter_current_tariffs(state: MarketState) -> Iterator[tuple[str, Iterable[Ta
 
 
 def _find_unknown_zones(tariffs: Iterable[Tariff], zones: ZoneSet) -> Iterator[tuple[str, str]]:
-    """Yield the path and the name of each zone that is not among the ``zones``."""
+    """Yield the field path and name of each referenced zone that is missing from ``zones``."""
     zone_names = {"", *(zone.name for zone in zones.zones)}
     for tariff_index, tariff in enumerate(tariffs):
         for row_index, row in enumerate(tariff.zone_prices):

@@ -29,7 +29,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
 Event = events_pb.Event
-# Events that take a job from its courier.
+# Events that remove a job from its courier.
 Ending = (
     events_pb.JobCompleted
     | events_pb.JobFailed
@@ -40,7 +40,7 @@ Ending = (
 
 
 def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Job:
-    """Add a copy of a job's record to the state, or replace the present record. Return the copy."""
+    """Store and return a copy of a job record, replacing any existing record."""
     job = copy_message(record)
     job.sequence = event.sequence
     state.jobs[job.job_id] = job
@@ -50,7 +50,7 @@ def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Jo
 
 
 def get_job_for_update(state: MarketState, job_id: str, event: Event) -> job_pb.Job:
-    """Return a job that an event changes, after recording the event's sequence in it."""
+    """Return a job for an event to modify, after stamping it with the event's sequence number."""
     job = state.jobs[job_id]
     job.sequence = event.sequence
     state.client_jobs.mark_changed(job_id)
@@ -74,7 +74,7 @@ def enqueue(state: MarketState, job: job_pb.Job, event: Event) -> None:
 
 
 def return_to_queue(state: MarketState, job: job_pb.Job) -> None:
-    """Let a job wait for an offer again. Its waiting time continues. One that was offered early is scheduled again."""
+    """Requeue a job without resetting its wait time. A job that was offered in advance goes back to being scheduled."""
     job.state = lifecycle.QUEUED if job.queue_time.seconds else lifecycle.SCHEDULED
     reservations.drop(state, job)
     if job.courier_id:
@@ -141,7 +141,7 @@ def end_job(
 
 
 def end_keeping(job: job_pb.Job, at_us: int) -> None:
-    """Record that nobody keeps the goods of a job between two shifts any longer."""
+    """Record that a job's goods are no longer being kept between shifts."""
     job.kept.CopyFrom(job_pb.KeptGoods(earlier=duration(compute_kept_us(job, at_us))))
 
 
@@ -155,10 +155,10 @@ def note_setback(
     has_goods: bool = False,
     is_failed_ride: bool = False,
 ) -> None:
-    """Remember for operators that a courier has handed a job back, or has found nobody at one of its stops.
+    """Record for operators that a courier handed a job back or found nobody at one of its stops.
 
-    ``has_goods``: they could not deliver goods that they had picked up. ``is_failed_ride``: they broke a ride off
-    at the platform's cost. A setback without a courier is a booking that has expired.
+    ``has_goods`` means they could not deliver goods they had picked up, and ``is_failed_ride`` means they aborted a
+    ride at the platform's expense. A setback without a courier represents an expired booking.
     """
     state.incidents.setbacks.pop(job_id, None)
     state.incidents.setbacks[job_id] = events_pb.StopReported(
@@ -173,10 +173,10 @@ def note_setback(
 
 
 def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int | None = None) -> None:
-    """Update a courier's state and columns to match the jobs in progress and the open offer.
+    """Update a courier's state and columns to match their jobs in progress and open offer.
 
-    Pass ``at_us`` if a job of the courier advanced then. The clock counts the time up to it. Other changes advance the
-    clock only if the phase changes, because a late report may still split the time since the last step into two phases.
+    If one of their jobs made progress, pass that time as ``at_us`` to advance the clock to it. Otherwise the clock only
+    advances on a phase change, because a late report may still split the time since the last step into two phases.
     """
     courier_id = courier.courier_id
     old_state = courier.state
@@ -194,14 +194,14 @@ def refresh_courier(state: MarketState, courier: courier_pb.Courier, at_us: int 
 
 
 def end_silence(state: MarketState, courier: courier_pb.Courier) -> None:
-    """Stop counting the courier as silent."""
+    """Stop treating the courier's phone as silent."""
     courier.ClearField("silent_since")
     state.silent.pop(courier.courier_id, None)
 
 
 def _derive_courier_state(state: MarketState, courier: courier_pb.Courier) -> courier_pb.CourierState.ValueType:
-    """Return the state of a courier online that follows from the jobs in progress and the open offer."""
-    job_states = [state.jobs[job_id].state for job_id in courier.job_ids[:]]  # a slice is faster to go through
+    """Derive an online courier's state from their jobs in progress and open offer."""
+    job_states = [state.jobs[job_id].state for job_id in courier.job_ids[:]]  # iterating over a slice is faster
     if lifecycle.PICKED_UP in job_states:
         return courier_pb.COURIER_STATE_WITH_JOB
     if lifecycle.AT_PICKUP in job_states:
@@ -216,7 +216,7 @@ def _derive_courier_state(state: MarketState, courier: courier_pb.Courier) -> co
 def move_courier(
     state: MarketState, event: Event, job: job_pb.Job, position: Point, at_us: int, leaves_us: int
 ) -> None:
-    """Move a job's courier to ``position``: there at ``at_us``, leaving at ``leaves_us`` (market time)."""
+    """Move a job's courier to ``position``, arriving at ``at_us`` and leaving at ``leaves_us`` (market times)."""
     courier = state.couriers[job.courier_id]
     if courier.hourly_wage:
         note_work(courier, at_us // SECOND)
@@ -239,15 +239,15 @@ def update_plan_columns(state: MarketState, courier: courier_pb.Courier) -> None
 def remove_from_courier(
     state: MarketState, courier_id: str, job_id: str, event: Event, body: Ending, at: Point | None = None
 ) -> None:
-    """Remove a job from its courier, and count the distance and time that they spent on it.
+    """Remove a job from its courier, and record the distance and time that they spent on it.
 
     Args:
-        state: The market's state.
-        courier_id: The courier.
-        job_id: The job.
-        event: The event that takes the job from the courier.
-        body: The body of that event.
-        at: Where the courier has unloaded. If None, their last position on the log counts.
+        state: The market state.
+        courier_id: The courier's ID.
+        job_id: The job's ID.
+        event: The event that removes the job from the courier.
+        body: That event's body.
+        at: Where the courier unloaded. If None, their last logged position is used.
     """
     courier = state.couriers[courier_id]
     at_us = occurred_us(body, state.time_us)
@@ -277,7 +277,7 @@ def remove_from_courier(
 
 
 def build_stop_reports(job: job_pb.Job) -> list[events_pb.StopReport]:
-    """Return the step and the amount of cash of each stop that has ended or has cash."""
+    """Return a report with the step and cash amount for each stop that was served, failed or has cash recorded."""
     steps = {
         job_pb.STOP_STATE_SERVED: courier_pb.PROGRESS_STEP_COMPLETED,
         job_pb.STOP_STATE_FAILED: courier_pb.PROGRESS_STEP_FAILED,
@@ -294,9 +294,9 @@ def build_stop_reports(job: job_pb.Job) -> list[events_pb.StopReport]:
 
 
 def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Postings, work_us: int = NEVER) -> None:
-    """Add postings to a courier's earnings in the shift and in the open pay period.
+    """Add postings to a courier's earnings for the current shift and the open pay period.
 
-    Pay for earlier work, at the market time ``work_us``, counts only for a shift or period that had begun by then.
+    Pay for earlier work, done at market time ``work_us``, only counts towards a shift or period that had started then.
     """
     courier = state.couriers[courier_id]
     amount = sum_earnings_with_held(postings, courier_id)
@@ -310,7 +310,7 @@ def add_earnings(state: MarketState, courier_id: str, postings: types_pb.Posting
 
 
 def open_period(state: MarketState, courier_id: str) -> None:
-    """Begin a pay period with the first work, if the policy has a floor for pay periods."""
+    """Start a pay period if none is open, the policy has a pay period floor and the courier is not paid hourly."""
     clock = state.clocks[courier_id]
     if clock.period_start_us or not state.job_rules.period_counts or state.is_hourly(courier_id):
         return
@@ -321,7 +321,7 @@ def open_period(state: MarketState, courier_id: str) -> None:
 
 
 def open_online_period(state: MarketState, courier: courier_pb.Courier) -> None:
-    """Begin a pay period for a courier who is online, if the time online counts for it."""
+    """Start a pay period for an online courier, if online time counts towards the pay floor."""
     if ONLINE in state.job_rules.period_counts and courier.state != courier_pb.COURIER_STATE_OFFLINE:
         open_period(state, courier.courier_id)
 
@@ -334,8 +334,8 @@ def push_period(state: MarketState, courier_id: str) -> None:
 
 
 def exclude_courier(state: MarketState, job_id: str, courier_id: str, *, unconfirmed: bool = False) -> None:
-    """Exclude a courier from offers of a job for a time that grows with each repetition."""
-    if courier_id not in state.courier_index:  # rounds know only couriers who have been online
+    """Stop offering a job to a courier for a backoff period that grows each time they are excluded."""
+    if courier_id not in state.courier_index:  # rounds only consider couriers who have been online
         return
 
     exclusions = state.offers.exclusions.setdefault(job_id, {})
@@ -344,11 +344,11 @@ def exclude_courier(state: MarketState, job_id: str, courier_id: str, *, unconfi
 
 
 def keep_from_courier(state: MarketState, job: job_pb.Job, courier_id: str) -> None:
-    """Exclude a courier from offers of a job that is taken from them. It does not count as a refusal.
+    """Temporarily stop offering a job to the courier it was taken from, without counting this as a decline.
 
-    For a scheduled job, the wait begins when the job joins the queue.
+    For a scheduled job, the backoff starts when the job joins the queue.
     """
-    if courier_id not in state.courier_index:  # rounds know only couriers who have been online
+    if courier_id not in state.courier_index:  # rounds only consider couriers who have been online
         return
 
     exclusions = state.offers.exclusions.setdefault(job.job_id, {})

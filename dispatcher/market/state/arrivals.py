@@ -21,53 +21,53 @@ from geo.positions.cells import square_at
 from geo.units import Floats, Point
 from gig.v1 import snapshot_pb2 as snapshot_pb
 
-# The regression's features: 1, the trip and the time until the job is ready in UNIT_S, and log(1 + open jobs).
+# The regression features are 1, trip duration and lead time (both in units of UNIT_S), and log(1 + open jobs).
 UNIT_S = 600.0
-# Caps on two of these features.
+# Caps on the lead time and trip duration features.
 MAX_LEAD_S = 1800.0
 MAX_TRIP_S = 7200.0
-# Prior: the seconds of delay for each feature.
+# Prior slopes, in seconds of delay per unit of each feature.
 PRIOR_SLOPES = (300.0, 0.0, 0.0, 0.0)
 # The weight of each prior slope, in jobs.
 PRIOR_WEIGHTS = (2.0, 10.0, 10.0, 30.0)
-# The regression covers about this many of the latest jobs.
+# The regression averages over roughly this many recent jobs.
 RECENT_JOBS = 2000
-# The offset of a place covers about this many of its latest jobs.
+# Each place's offset averages over roughly this many of its recent jobs.
 RECENT_JOBS_PER_PLACE = 200
 
-# Prior: a place has no offset, with the weight of this many jobs.
+# Weight, in jobs, of the prior that a place's offset is zero.
 PLACE_WEIGHT = 15.0
-# Prior: the market has no present delay, with the weight of this many jobs.
+# Weight, in jobs, of the prior that the current market-wide delay is zero.
 PRESENT_WEIGHT = 5.0
-# Half-life of the present delay, in market seconds.
+# Half-life of the current market-wide delay, in seconds of market time.
 HALF_LIFE_S = 1800.0
-# The median learns at most this error from one job, so that outliers matter little.
+# Each job's error is clipped to this before the median is updated, to limit the influence of outliers.
 MAX_ERROR_S = 600.0
-# A place is a square of about 100 m, too coarse for an address.
+# A place is a square about 100 m across, too coarse to identify an address.
 PLACE_DECIMALS = 3
-# Beyond this many places, the one that was used longest ago is dropped.
+# Beyond this many places, the least recently used one is evicted.
 MAX_PLACES = 5000
 
-# Errors grow with the delay. They count in multiples of the expected delay plus MIN_SPREAD_S, up to MAX_SPREADS.
+# Errors grow with the delay, so they are divided by the expected delay plus MIN_SPREAD_S, then capped at MAX_SPREADS.
 MIN_SPREAD_S = 300.0
 MAX_SPREADS = 20.0
-# The percentiles come from this many of the latest errors.
+# Number of recent errors from which the percentiles are computed.
 RECENT_ERRORS = 300
-# Prior: ten errors.
+# Ten synthetic errors that act as a prior.
 PRIOR_ERRORS = np.linspace(-0.5, 2.0, 10)
-# The percentiles of the errors are computed at most this often, because that reads every open job.
+# Minimum interval between updates of the error percentiles, because each update scans every open job.
 REFRESH_US = 60 * SECOND
 _SHARES = np.arange(1, 100) / 100
 
 
 class EstimateInputs(NamedTuple):
-    """The inputs of an estimate. Times are market times.
+    """The inputs to an arrival estimate. All times are market times.
 
     Attributes:
-        pickup: Where the job begins.
+        pickup: The pickup location.
         queued_us: When the job joins the queue.
-        ready_us: When it is ready.
-        direct_us: When it would arrive if it left at once.
+        ready_us: When the job is ready for pickup.
+        direct_us: When the job would arrive if it left immediately.
     """
 
     pickup: Point
@@ -81,7 +81,7 @@ class EstimateInputs(NamedTuple):
 
 
 class TrackedJob(NamedTuple):
-    """A job that has not arrived, with the regression's features (``inputs``) and the median that its client got."""
+    """A job that has yet to arrive, with its regression features (``inputs``) and the median shown to its client."""
 
     place: int
     inputs: tuple[float, ...]
@@ -90,7 +90,7 @@ class TrackedJob(NamedTuple):
 
 
 class Mean(NamedTuple):
-    """A weighted sum of seconds."""
+    """A weighted mean in seconds, stored as a sum and a total weight."""
 
     weight: float = 0.0
     sum_s: float = 0.0
@@ -115,14 +115,14 @@ def _compute_error(tracked_job: TrackedJob, at_us: int) -> float:
 
 
 def _compute_percentiles(errors: Floats, at_least: Floats) -> list[float]:
-    """Return the percentiles 1 to 99 of errors, some of which are only known to be ``at_least`` a value."""
+    """Return the 1st to 99th percentiles of ``errors`` together with the right-censored errors in ``at_least``."""
     errors, share_above = estimate_survival(np.concatenate([errors, PRIOR_ERRORS]), at_least)
     indexes = np.minimum(np.searchsorted(1 - share_above, _SHARES), len(errors) - 1)
     return [float(error) for error in errors[indexes]]
 
 
 def _solve_slopes(sums: Floats) -> list[float]:
-    """Solve the normal equations with the prior. Unlike LAPACK, this gives the same bits on every processor."""
+    """Solve the normal equations with the prior. Unlike LAPACK, this gives bit-identical results on every CPU."""
     rows = sums + np.column_stack([np.diag(PRIOR_WEIGHTS), np.multiply(PRIOR_WEIGHTS, PRIOR_SLOPES)])
     for index in range(len(rows)):
         pivot = rows[index] / rows[index, index]
@@ -133,11 +133,11 @@ def _solve_slopes(sums: Floats) -> list[float]:
 
 @dataclass(slots=True, kw_only=True)
 class Arrivals:
-    """What a market has learned about arrivals. Call ``begin`` and ``end`` in order of time.
+    """A market's learned arrival time model. Call ``begin`` and ``end`` in chronological order.
 
     Attributes:
         sums: The regression's normal equations, with the delays in the last column.
-        slopes: The solution of these equations.
+        slopes: The solution to these equations.
         present: The recent residuals, as of ``present_us``.
         percentiles: The percentiles of ``errors``, as of ``percentiles_us``.
     """
@@ -155,15 +155,15 @@ class Arrivals:
     # --- Estimates
 
     def median_us(self, inputs: EstimateInputs, now_us: int) -> int:
-        """Return the market time by which half of such jobs arrive."""
+        """Return the predicted median arrival time, in market time."""
         delay_s = self._predict_delay_s(self._build_features(inputs, now_us)) + self._offset_s(inputs.place)
         delay_s += self._present_at(inputs.queued_us).seconds(PRESENT_WEIGHT)
         return max(inputs.direct_us + round(delay_s * SECOND), _earliest_arrival_us(inputs))
 
     def quantile_us(self, inputs: EstimateInputs, median_us: int, probability: float) -> int:
-        """Return the market time by which a job arrives with a probability from 0.01 to 0.99.
+        """Return the market time by which a job arrives with the given probability (0.01 to 0.99).
 
-        The median always lies between the quantiles below and above 0.5.
+        Quantiles below 0.5 are never later than the median, and those above 0.5 are never earlier.
         """
         error = float(np.interp(probability, _SHARES, self.percentiles))
         error = min(error, 0.0) if probability < 0.5 else max(error, 0.0)
@@ -173,8 +173,8 @@ class Arrivals:
         trip_s = (inputs.direct_us - inputs.ready_us) / SECOND
         lead_s = (inputs.ready_us - inputs.queued_us) / SECOND
 
-        # The further ahead a job is scheduled, the more the usual load counts instead of the present one.
-        # The first feature is 1, so row 0 of ``sums`` holds the number of jobs and the sum of each feature.
+        # The further ahead a job is scheduled, the more weight the typical load gets relative to the current load.
+        # The first feature is 1, so row 0 of ``sums`` contains the job count and the sum of each feature.
         typical_load = self.sums.item(0, -2) / max(self.sums.item(0, 0), 1.0)
         load = typical_load + (log1p(len(self.open)) - typical_load) * _decay_factor(inputs.queued_us - now_us)
         return 1.0, min(trip_s, MAX_TRIP_S) / UNIT_S, min(lead_s, MAX_LEAD_S) / UNIT_S, load
@@ -191,14 +191,14 @@ class Arrivals:
     # --- Learning
 
     def begin(self, job_id: str, inputs: EstimateInputs, median_us: int) -> None:
-        """Count a job that joins the queue, with the median that its client got."""
+        """Start tracking a job that has joined the queue. ``median_us`` is the estimate shown to its client."""
         self.open[job_id] = TrackedJob(
             inputs.place, self._build_features(inputs, inputs.queued_us), inputs.direct_us, median_us
         )
         self._refresh(inputs.queued_us)
 
     def end(self, job_id: str, now_us: int, arrived_us: int | None) -> None:
-        """Close a job, if it is open. Learn from it unless ``arrived_us`` is None."""
+        """Stop tracking a job, if it is tracked, and update the model unless ``arrived_us`` is None."""
         tracked_job = self.open.pop(job_id, None)
         if tracked_job is None or arrived_us is None:
             return
@@ -229,7 +229,7 @@ class Arrivals:
     # --- Snapshots
 
     def save(self) -> snapshot_pb.Arrivals | None:
-        """Return the state as a message, or None if no job has had an estimate."""
+        """Serialise the model for a snapshot, or return None if it has never tracked a job."""
         if not self.percentiles_us:
             return None
 
@@ -251,7 +251,7 @@ class Arrivals:
 
     @classmethod
     def restore(cls, saved: snapshot_pb.Arrivals) -> Arrivals:
-        """Return the state of a message."""
+        """Restore the model from a snapshot."""
         if not saved.percentiles_us:
             return cls()
 
@@ -272,10 +272,10 @@ class Arrivals:
 
 
 def _decay_factor(elapsed_us: int) -> float:
-    """Return the weight of an observation after some time. It halves every HALF_LIFE_S."""
+    """Return an observation's weight after ``elapsed_us``. The weight halves every HALF_LIFE_S."""
     return float(0.5 ** (max(elapsed_us, 0) / SECOND / HALF_LIFE_S))
 
 
 def _earliest_arrival_us(inputs: EstimateInputs) -> int:
-    """Return the arrival of a courier who is twice as fast as the travel model. No estimate is earlier."""
+    """Return the lower bound on all estimates: the arrival time at twice the travel model's speed."""
     return (inputs.ready_us + inputs.direct_us) // 2

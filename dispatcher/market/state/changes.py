@@ -13,7 +13,7 @@ WITHDRAWN = job_pb.JOB_CHANGE_STATE_WITHDRAWN
 
 
 def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState.ValueType, reason: str = "") -> None:
-    """Set a final state, in place. Drop the stops and plan, but keep the terms before and after."""
+    """Move a change to a final state, dropping its stops, attributes and plan but keeping the old and new terms."""
     change.state = state
     change.reason = reason
     for name in ("stops", "attributes", "plan"):
@@ -21,7 +21,7 @@ def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState.ValueTyp
 
 
 def drop_change(job: job_pb.Job, reason: str) -> None:
-    """End an open change, in place, because the job has changed since the quote."""
+    """Discard or withdraw a job's pending change, because the job has changed since the change was quoted."""
     if not job.HasField("change"):
         return
 
@@ -32,9 +32,9 @@ def drop_change(job: job_pb.Job, reason: str) -> None:
 
 
 def forget_courier(job: job_pb.Job) -> None:
-    """Remove the former courier's id and free text from the job's stops and its change, in place.
+    """Remove the previous courier's ID and free text from the job's stops and its change.
 
-    Erasure finds the stored record of a job only by its present courier.
+    Erasure would miss them, because it looks up stored jobs only by their current courier.
     """
     for stop in job.stops:
         stop.ClearField("reason")

@@ -11,7 +11,7 @@ from gig.v1 import job_pb2 as job_pb
 
 
 class Group(IntEnum):
-    """A group of a client's jobs. Expired jobs, failed jobs and unused quotes are in none."""
+    """A status group for a client's jobs. Expired jobs, failed jobs and unused quotes don't belong to any group."""
 
     QUOTED = auto()
     SCHEDULED = auto()
@@ -20,11 +20,11 @@ class Group(IntEnum):
     COMPLETED = auto()
     # Cancelled by the client without fault, after a courier had accepted it.
     CANCELLED_IN_GRACE = auto()
-    # Cancelled by the client before the acceptance, or with fault.
+    # Cancelled by the client before a courier accepted it, or with fault.
     CANCELLED = auto()
 
 
-# The states that decide the group of a job alone.
+# Job states that determine the group on their own.
 _GROUP_BY_STATE = {state: Group.ACTIVE for state in job_pb.JobState.values() if state not in lifecycle.TERMINAL} | {
     lifecycle.QUOTED: Group.QUOTED,
     lifecycle.SCHEDULED: Group.SCHEDULED,
@@ -43,25 +43,25 @@ def _classify_unfinished(job: job_pb.Job) -> Group | None:
 
 @dataclass(slots=True)
 class ClientJobs:
-    """An index of the market's jobs. It follows from the jobs, so snapshots do not hold it.
+    """An index of the market's jobs by group and client. It is derived from the jobs, so snapshots omit it.
 
-    Events only note which jobs they change. The next reader sorts these jobs into their groups.
+    The index is updated lazily: events only mark jobs as changed, and the next read reclassifies them.
     """
 
     _changed_ids: dict[str, None] = field(default_factory=dict)
-    # job id -> (group, client id)
+    # job ID -> (group, client ID)
     _memberships: dict[str, tuple[Group, str]] = field(default_factory=dict)
-    # group -> client id -> job ids
+    # group -> client ID -> job IDs
     _groups: dict[Group, dict[str, set[str]]] = field(default_factory=lambda: {group: {} for group in Group})
-    # The clients with more than one active job, as of the last call of ``groups``.
+    # Clients with more than one active job, as of the last call to ``groups``.
     busy_client_ids: set[str] = field(default_factory=set)
 
     def mark_changed(self, job_id: str) -> None:
-        """Note that a job is new or changes."""
+        """Mark a job as new or changed."""
         self._changed_ids[job_id] = None
 
     def remove(self, job_id: str) -> None:
-        """Remove a job that leaves the market's memory."""
+        """Remove a job from the index, for example when it is evicted from memory."""
         self._changed_ids.pop(job_id, None)
         if job_id not in self._memberships:
             return
@@ -75,7 +75,7 @@ class ClientJobs:
             del by_client[client_id]
 
     def groups(self, jobs: Mapping[str, job_pb.Job]) -> Mapping[Group, Mapping[str, Collection[str]]]:
-        """Return the ids of the market's ``jobs`` by group and client, in no particular order."""
+        """Refresh the index from ``jobs``, and return the job IDs by group and client, in no particular order."""
         changed_ids = self._changed_ids
         self._changed_ids = {}
 

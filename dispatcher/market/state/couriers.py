@@ -36,31 +36,31 @@ START_DECIMALS = 2
 
 
 class CourierColumns:
-    """Columns with one row for each courier number. Number 0 is unused. Times are market times in microseconds.
+    """Columnar courier data, indexed by courier number. Row 0 is unused. Times are market times in microseconds.
 
     Attributes:
-        latitude_e7, longitude_e7: The position on the log.
-        position_us: When the courier is at that position.
+        latitude_e7, longitude_e7: The last logged position.
+        position_us: The time of that position.
         start_latitude_e7, start_longitude_e7: Where the shift began, rounded to START_DECIMALS, or NOWHERE if unknown.
-        free_us: Since when the courier is free.
+        free_us: When the courier last became free.
         shift_end_us: The planned end of the shift, or OPEN_ENDED.
-        vehicle: The bit of the vehicle type.
+        vehicle: The vehicle type, as a bit mask.
         capacity: The vehicle's capacity, shape (n, AMOUNTS).
-        stated_mps: The speed that the courier has stated, or 0.
-        available: 1 if free for an offer.
-        en_route: 1 with jobs in progress and no open offer.
-        has_offer: 1 with an open offer and no job in progress.
-        on_break: 1 during a break.
+        stated_mps: The courier's self-reported speed, or 0.
+        available: 1 if the courier is free to receive an offer.
+        en_route: 1 if the courier has jobs in progress and no open offer.
+        has_offer: 1 if the courier has an open offer and no jobs in progress.
+        on_break: 1 if the courier is on a break.
         jobs: The number of jobs in progress; 0 while offline.
-        next_us: The ETA at the next stop of the plan.
+        next_us: The ETA at the plan's next stop.
         end_us, end_latitude, end_longitude: When and where (in degrees) the plan ends.
-        home_latitude, home_longitude: The destination that the courier has set, in degrees, or NaN.
+        home_latitude, home_longitude: The courier's chosen destination, in degrees, or NaN.
         online_us: The start of the shift.
-        shift_pay: The earnings of the shift, in minor units.
+        shift_pay: The earnings for the shift, in minor units.
         is_hourly: 1 if the shift is paid by the hour.
-        may_reorder: 1 if new stops may come between accepted ones.
+        may_reorder: 1 if new stops may be inserted between accepted ones.
         reserved_us, reserved_latitude_e7, reserved_longitude_e7: When and where the courier's next reserved job
-            begins; 0 if there is none.
+            starts. The time is 0 if there is none.
     """
 
     latitude_e7: Ints
@@ -96,9 +96,9 @@ class CourierColumns:
         self._grow(256)
         self.ids: list[str] = [""]
         self.skills: dict[int, frozenset[str]] = {}
-        # The numbers of the couriers whose present or last shift is paid by the hour.
+        # Numbers of the couriers whose current or most recent shift is paid by the hour.
         self.hourly: set[int] = set()
-        # Rows of dispatcher.market.travel.plans, cached until the plan changes.
+        # Rows built by dispatcher.market.travel.plans, cached until the plan changes.
         self.plans: dict[int, Floats] = {}
         # When each plan would end without the traffic factor, cached until the plan or the courier's clock changes.
         self.nominal_ends_us: dict[int, int] = {}
@@ -112,14 +112,14 @@ class CourierColumns:
             setattr(self, name, column)
 
     def grow_to(self, number: int) -> None:
-        """Add rows up to this number. Raise ValueError for a number more than MAX_NEW_ROWS beyond the last row."""
+        """Grow the columns to include row ``number``. Raise ValueError if it is over MAX_NEW_ROWS past the end."""
         if number > self.latitude_e7.size + MAX_NEW_ROWS:
             raise ValueError(f"courier number {number} is too far above the last one")
         while number >= self.latitude_e7.size:
             self._grow(2 * self.latitude_e7.size)
 
     def enter(self, number: int, courier: courier_pb.Courier) -> None:
-        """Fill in the row of a courier who comes online, or is restored from a snapshot."""
+        """Initialise the row for a courier who goes online or is restored from a snapshot."""
         self.grow_to(number)
         while len(self.ids) <= number:
             self.ids.append("")
@@ -150,7 +150,7 @@ class CourierColumns:
         self.refresh(number, courier)
 
     def refresh(self, number: int, courier: courier_pb.Courier) -> None:
-        """Update the columns that follow from the courier's state, jobs and offer."""
+        """Update the columns derived from the courier's state, jobs and offer."""
         jobs = 0 if courier.state == courier_pb.COURIER_STATE_OFFLINE else len(courier.job_ids)
         has_offer = bool(courier.offer_id)
         is_on_break = courier.hourly_wage > 0 and courier.HasField("break_start_time")
@@ -169,7 +169,7 @@ class CourierColumns:
             self.free_us[number] = timestamp_us(courier.free_time)
 
     def set_home(self, number: int, courier: courier_pb.Courier) -> None:
-        """Update the destination that the courier has set, or none."""
+        """Update the courier's chosen destination, or clear it if they don't have one."""
         if courier.HasField("destination"):
             self.home_latitude[number] = to_e7(courier.destination.latitude) / E7
             self.home_longitude[number] = to_e7(courier.destination.longitude) / E7
@@ -187,11 +187,11 @@ class CourierColumns:
             self.end_latitude[number], self.end_longitude[number] = end
 
     def ends_e7(self, rows: Ints | Bools) -> Ints:
-        """Return where the plans of some couriers end: fixed-point degrees, shape (2, n), latitude first."""
+        """Return where the selected couriers' plans end, in fixed-point degrees, shape (2, n), latitude first."""
         return to_e7_array(np.array([self.end_latitude[rows], self.end_longitude[rows]]))
 
     def set_reserved(self, number: int, pickup: types_pb.Position | None, at_us: int) -> None:
-        """Update when and where the next reserved job begins. ``pickup`` is None if the courier has reserved none."""
+        """Update when and where the courier's next reserved job starts. ``pickup`` is None if there is no such job."""
         self.grow_to(number)
         if pickup is None:
             self.reserved_us[number] = 0
@@ -200,10 +200,10 @@ class CourierColumns:
             self.reserved_latitude_e7[number] = to_e7(pickup.latitude)
             self.reserved_longitude_e7[number] = to_e7(pickup.longitude)
 
-    # --- positions
+    # --- Positions
 
     def begin_at(self, number: int, latitude_e7: int, longitude_e7: int, at_us: int) -> None:
-        """Place a courier who begins a shift."""
+        """Set a courier's position at the start of a shift."""
         self.latitude_e7[number] = latitude_e7
         self.longitude_e7[number] = longitude_e7
         self.position_us[number] = at_us
@@ -211,16 +211,16 @@ class CourierColumns:
         self.start_latitude_e7[number], self.start_longitude_e7[number] = start
 
     def last_point(self, number: int) -> Point:
-        """Return the last position of a courier on the log."""
+        """Return a courier's last logged position."""
         return self.latitude_e7.item(number) / E7, self.longitude_e7.item(number) / E7
 
     def last_position(self, number: int) -> types_pb.Position:
-        """Return ``last_point`` as a message."""
+        """Return ``last_point`` as a Position message."""
         latitude, longitude = self.last_point(number)
         return types_pb.Position(latitude=latitude, longitude=longitude)
 
     def positions_with(self, delta: PositionDelta) -> tuple[Ints, Ints]:
-        """Return latitude and longitude by courier number, fixed-point degrees. Live positions replace logged ones."""
+        """Return fixed-point latitudes and longitudes by courier number, with live positions overriding logged ones."""
         latitude = self.latitude_e7.copy()
         longitude = self.longitude_e7.copy()
         latitude[delta.numbers] = delta.latitude_e7
@@ -228,7 +228,7 @@ class CourierColumns:
         return latitude, longitude
 
     def decode_delta(self, body: events_pb.RoundSettled) -> PositionDelta:
-        """Return the live positions that a round used. The columns must be as they were when it was opened."""
+        """Return the live positions that a round used. The columns must be unchanged since the round started."""
         numbers = decode_moved_numbers(body)
         latitude, longitude = decode_moves_e7(body)
         return PositionDelta(
@@ -239,7 +239,7 @@ class CourierColumns:
         )
 
     def move(self, body: events_pb.RoundSettled) -> None:
-        """Update the positions by the event of a round."""
+        """Apply the position changes recorded in a round's event."""
         if not body.moved_number_deltas:
             return
 
@@ -250,33 +250,33 @@ class CourierColumns:
         ahead_us = 0 if delta.in_ms is None else delta.in_ms * 1000
         self.position_us[numbers] = timestamp_us(body.as_of) + ahead_us
 
-    # --- availability
+    # --- Availability
 
     def online_numbers(self) -> Ints:
-        """Return the numbers, ascending, of couriers online who are neither ending their shift nor on a break.
+        """Return the sorted numbers of online couriers who are neither ending their shift nor on a break.
 
-        Couriers with jobs in progress are left out while they have another offer.
+        Couriers who have both jobs in progress and an open offer are excluded.
         """
         count = len(self.ids)
         online = self.available[:count] | self.en_route[:count] | self.has_offer[:count]
         return online.nonzero()[0]
 
     def numbers_with_jobs(self) -> Ints:
-        """Return the numbers, ascending, of couriers with jobs in progress, also those who are ending their shift."""
+        """Return the sorted numbers of couriers with jobs in progress, including those who are ending their shift."""
         return self.jobs[: len(self.ids)].nonzero()[0]
 
     def available_numbers(self) -> Ints:
-        """Return the numbers, ascending, of couriers who are free for an offer."""
+        """Return the sorted numbers of couriers who are free to receive an offer."""
         return self.available[: len(self.ids)].nonzero()[0]
 
     def en_route_numbers(self) -> Ints:
-        """Return the numbers, ascending, of couriers with jobs in progress and no open offer."""
+        """Return the sorted numbers of couriers with jobs in progress and no open offer."""
         return self.en_route[: len(self.ids)].nonzero()[0]
 
 
 # --- Clocks
 
-# Phases of a shift, with the names that New York's Taxi and Limousine Commission gives them.
+# Shift phases, annotated with the names used by New York's Taxi and Limousine Commission.
 WAITING = 0  # P1
 TO_PICKUP = 1  # P2
 AT_PICKUP = 2  # P2w
@@ -301,16 +301,16 @@ class Clock:
     """A courier's shift and pay period totals. Times are in microseconds, up to ``counted_until_us`` (market time).
 
     Attributes:
-        shift_us: The time of the shift, by phase.
-        period_start_us: The start of the open pay period; 0 without one.
-        period_us: The time of the pay period, by phase.
-        engaged_metres: The engaged distance of the pay period.
-        earned: The earnings of the pay period, in minor units, without tips.
-        shift_top_up: The amount that settled pay periods have added to the pay of this shift, in minor units.
-        shift_policy, period_policy: The version of the policy with which the shift and the pay period began.
-        position, position_us: The place and time up to which ``engaged_metres`` is counted.
-        unchecked_us, unchecked_metres: The part of the engaged time and distance since the last job ended.
-        unproven_us, unproven_metres: The earlier part that the evidence does not support.
+        shift_us: The time spent in each phase during the shift.
+        period_start_us: The start of the open pay period, or 0 if there is none.
+        period_us: The time spent in each phase during the pay period.
+        engaged_metres: The engaged distance in the pay period.
+        earned: The earnings in the pay period, in minor units, excluding tips.
+        shift_top_up: This shift's share of the top-ups from settled pay periods, in minor units.
+        shift_policy, period_policy: The policy versions in force when the shift and the pay period started.
+        position, position_us: The place and time up to which ``engaged_metres`` has been counted.
+        unchecked_us, unchecked_metres: The engaged time and distance accrued since the last job ended.
+        unproven_us, unproven_metres: The earlier engaged time and distance that the evidence does not support.
     """
 
     counted_until_us: int = 0
@@ -328,12 +328,12 @@ class Clock:
     unchecked_metres: int = 0
     unproven_us: int = 0
     unproven_metres: int = 0
-    # Fixed when the pay period begins, so that no change of the time zone moves it. 0 in a market without a time zone.
+    # Fixed when the pay period starts, so that a time zone change cannot move it. 0 if the market has no time zone.
     period_end_us: int = 0
-    # The last odometer reading, and the engaged metres of the pay period that the readings do not account for.
+    # The last odometer reading, and the pay period's engaged metres that the readings do not account for.
     odometer: events_pb.OdometerReading | None = None
     unshown_metres: int = 0
-    # Totals of the pay period: the engaged metres with a load, and the time away (``time_away_us``) in ended shifts.
+    # Pay period totals: engaged metres with a load, and time away (``time_away_us``) during finished shifts.
     trip_metres: int = 0
     away_us: int = 0
 
@@ -343,7 +343,7 @@ class Clock:
         return max(self.counted_until_us, self.position_us)
 
     def advance(self, state: courier_pb.CourierState.ValueType, at_us: int) -> None:
-        """Count the time up to ``at_us`` as spent in ``state``. Never recount earlier time."""
+        """Count the time up to ``at_us`` as spent in ``state``. Time that has already been counted is unaffected."""
         if at_us <= self.counted_until_us:
             return
 
@@ -357,7 +357,7 @@ class Clock:
                 self.unchecked_us += elapsed_us
 
     def period_work(self, state: courier_pb.CourierState.ValueType, now_us: int) -> floors.Work:
-        """Return the work of the pay period, including the current phase."""
+        """Return the work done in the pay period, including the current phase."""
         spent_us = list(self.period_us)
         phase = PHASE_BY_STATE.get(state)
         if phase is not None:
@@ -377,7 +377,7 @@ class Clock:
         return self.unchecked_us + now_us - self.counted_until_us
 
     def add_distance(self, metres: int, loaded_metres: int) -> None:
-        """Count engaged metres, and the part of them with a load."""
+        """Add ``metres`` of engaged distance, of which ``loaded_metres`` were driven with a load."""
         self.trip_metres = saturate(self.trip_metres + loaded_metres)
         self.engaged_metres = saturate(self.engaged_metres + metres)
         self.unchecked_metres = saturate(self.unchecked_metres + metres)
@@ -391,14 +391,14 @@ class Clock:
         return saturate(self.unshown_metres + self.odometer.metres - odometer_metres)
 
     def end_job(self, unproven_basis_points: int) -> None:
-        """Count a share of the engaged time and distance since the last job as unproven."""
+        """Mark the given share of the engaged time and distance since the previous job as unproven."""
         self.unproven_us += div_round_half_up(self.unchecked_us * unproven_basis_points, BASIS_POINTS)
         self.unproven_metres += div_round_half_up(self.unchecked_metres * unproven_basis_points, BASIS_POINTS)
         self.unchecked_us = 0
         self.unchecked_metres = 0
 
     def begin_shift(self, now_us: int, policy_version: int, position: Point) -> None:
-        """Reset the clocks of the shift, which begins at ``position``."""
+        """Reset the shift totals for a new shift that starts at ``position``."""
         self.shift_policy = policy_version
         self.position = position
         self.position_us = now_us
@@ -407,7 +407,7 @@ class Clock:
         self.shift_top_up = 0
 
     def add_top_up(self, amount: int, counted: frozenset[int]) -> None:
-        """Add the top-up of a pay period to the shift, by the share of the counted time that is in the shift."""
+        """Credit the shift with part of a pay period's top-up, in proportion to its share of the counted time."""
         shift_us = sum(self.shift_us)
         period_us = sum(self.period_us)
         if floors.ONLINE not in counted:
@@ -419,7 +419,7 @@ class Clock:
             self.shift_top_up = saturate(self.shift_top_up + share)
 
     def begin_period(self, now_us: int, policy_version: int, end_us: int = 0) -> None:
-        """Begin a pay period."""
+        """Start a pay period and reset its totals."""
         self.period_policy = policy_version
         self.period_end_us = end_us
         self.period_start_us = now_us
@@ -437,11 +437,11 @@ class Clock:
         self.unshown_metres = 0
 
     def end_period(self) -> None:
-        """End the pay period, without a new one."""
+        """End the pay period without starting a new one."""
         self.begin_period(0, 0)
 
     def view(self, state: courier_pb.CourierState.ValueType, now_us: int) -> courier_pb.WorkClocks:
-        """Return the times of the shift as a message, including the current phase."""
+        """Return the shift's time in each phase as a WorkClocks message, including the current phase."""
         spent_us = list(self.shift_us)
         phase = PHASE_BY_STATE.get(state)
         if phase is not None:
@@ -455,27 +455,27 @@ class Clock:
         )
 
 
-# --- Shifts by the hour
+# --- Hourly shifts
 
 
 def get_own_wage(record: people_pb.Profile | people_pb.PastWage) -> int | None:
-    """Return the hourly wage of a record in minor units, or None if the policy decides."""
+    """Return a record's hourly wage in minor units, or None if the policy's wage applies."""
     return record.hourly_wage if record.HasField("hourly_wage") else None
 
 
 def get_last_work_s(courier: courier_pb.Courier) -> int:
-    """Return the time of the last sign of work in a shift by the hour, in Unix seconds."""
+    """Return the time of the last work activity in an hourly shift, in Unix seconds."""
     return courier.timekeeping.work_time.seconds or courier.online_time.seconds
 
 
 def find_quiet_start_s(courier: courier_pb.Courier, at_s: int) -> int:
-    """Return the last sign of work in a shift by the hour if it is too old at a time, or else 0. In Unix seconds."""
+    """Return the last activity time in an hourly shift if it is QUIET_S or more before ``at_s``, or 0. Unix seconds."""
     last_s = get_last_work_s(courier)
     return last_s if at_s - last_s >= QUIET_S else 0
 
 
 def note_work(courier: courier_pb.Courier, at_s: int) -> None:
-    """Record a sign of work in a shift by the hour, at a time in Unix seconds. Ignore one after its end."""
+    """Record work activity in an hourly shift at ``at_s`` (Unix seconds), unless the shift had ended by then."""
     if courier.state == courier_pb.COURIER_STATE_OFFLINE and at_s > courier.timekeeping.last_shift.end_time.seconds:
         return
 
@@ -486,14 +486,14 @@ def note_work(courier: courier_pb.Courier, at_s: int) -> None:
 
 # --- Admissions
 
-# How long before a document expires its courier gets a notice.
+# How long before a document expires the courier is notified.
 NOTICE_US = 14 * 86_400 * SECOND
 
 
 def iter_admission_problems(
     policy: policy_pb.Policy, admission: courier_pb.Admission | None, now_us: int
 ) -> Iterator[str]:
-    """Yield a sentence for each missing or expired document; nothing if the policy requires no admission."""
+    """Yield a message for a missing admission or each missing or expired document, if the policy requires admission."""
     if not policy.couriers.HasField("admission"):
         return
 
@@ -511,7 +511,7 @@ def iter_admission_problems(
 
 
 def describe_expired_documents(admission: courier_pb.Admission, now_us: int, zone: tzinfo) -> Iterator[str]:
-    """Yield a sentence for each document that has expired."""
+    """Yield a message for each expired document."""
     for document in admission.documents:
         if document.HasField("expire_time") and timestamp_us(document.expire_time) <= now_us:
             expiry = format_moment(timestamp_us(document.expire_time), zone)
@@ -519,14 +519,14 @@ def describe_expired_documents(admission: courier_pb.Admission, now_us: int, zon
 
 
 def format_document_kind(kind: str) -> str:
-    """Return the kind of a document for people."""
+    """Return a human-readable name for a document kind."""
     return kind.replace("_", " ")
 
 
 def next_notice_us(admission: courier_pb.Admission) -> int | None:
-    """Return when the courier gets the next notice about documents that expire, or None.
+    """Return when the courier is next notified about expiring documents, or None.
 
-    Documents that expire within NOTICE_US of the admission get no notice, because the admission lists them.
+    Documents that expire within NOTICE_US of the admission don't trigger a notice, because the admission lists them.
     """
     expiries_us = (
         timestamp_us(document.expire_time) for document in admission.documents if document.HasField("expire_time")

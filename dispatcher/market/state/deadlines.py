@@ -22,31 +22,31 @@ class Due(IntEnum):
     QUOTE = 2
     # A job has waited too long for a courier.
     WAIT = 3
-    # The pay period of a courier ends.
+    # A courier's pay period ends.
     PERIOD = 4
     # A standing rule has been triggered for a person.
     STANDING = 5
     # An announced policy comes into force.
     POLICY = 6
-    # Documents of a courier expire soon.
+    # A courier's documents are about to expire.
     DOCUMENT = 7
-    # The next job of a series is placed.
+    # The next job in a series is due to be placed.
     SERIES = 8
-    # The next decision about a scheduled job that couriers can reserve.
+    # The next reservation decision for a scheduled job is due.
     RESERVATION = 9
-    # A courier has not answered a change of a job.
+    # A courier's time to answer a job change runs out.
     CHANGE = 20
-    # The time to rate a job with a hidden rating is over.
+    # The rating window closes for a job with a hidden rating.
     RATING = 21
 
 
-# Market time in microseconds, kind, and the id of the subject: the offer, job, series or person that is due.
+# (market time in microseconds, kind, subject ID). The subject is an offer, job, series or person.
 DueEntry = tuple[int, Due, str]
-# A DueEntry with its insertion order before the id. The kind is a plain int, because the garbage collector skips tuples
+# A DueEntry with its insertion order before the ID. The kind is a plain int, because the garbage collector skips tuples
 # of plain values, and a large market has millions of rows.
 _Row = tuple[int, int, int, str]
 _KINDS = {kind.value: kind for kind in Due}
-# Simultaneous deadlines of these kinds are handled in insertion order. Other kinds are ordered by id.
+# Simultaneous deadlines of these kinds are handled in insertion order. Other kinds are ordered by ID.
 _FIFO_KINDS = frozenset({Due.OFFER, Due.QUEUE, Due.QUOTE, Due.WAIT})
 # Kinds whose subject is a person.
 PERSON_DEADLINES = (Due.PERIOD, Due.STANDING, Due.DOCUMENT)
@@ -54,23 +54,23 @@ PERSON_DEADLINES = (Due.PERIOD, Due.STANDING, Due.DOCUMENT)
 
 @dataclass(slots=True)
 class DueEntries:
-    """The deadlines of a market. The callback ``applies`` returns whether an entry still fits the state."""
+    """A market's pending deadlines. Queries take an ``applies`` callback, which checks that an entry is still valid."""
 
     _rows: list[_Row] = field(default_factory=list)
     _count: int = 0
 
     def push(self, at_us: int, kind: Due, subject_id: str) -> None:
-        """Add an entry."""
+        """Schedule a deadline."""
         self._count += 1
         order = self._count if kind in _FIFO_KINDS else 0
         heapq.heappush(self._rows, (at_us, int(kind), order, subject_id))
 
     def earliest_us(self, default: int) -> int:
-        """Return the market time of the first entry, whether it still applies or not; ``default`` without entries."""
+        """Return the market time of the earliest entry, even if it is stale, or ``default`` if the heap is empty."""
         return self._rows[0][0] if self._rows else default
 
     def next_us(self, applies: Callable[[DueEntry], bool], skip: Collection[tuple[int, str]] = ()) -> int | None:
-        """Return the market time of the next entry, or None. Leave out the pairs of kind and subject in ``skip``."""
+        """Return the market time of the next valid entry, or None, ignoring the (kind, subject) pairs in ``skip``."""
         skipped_rows = []
         while self._rows:
             at_us, kind, _, subject_id = self._rows[0]
@@ -89,7 +89,7 @@ class DueEntries:
     def list_due(
         self, now_us: int, applies: Callable[[DueEntry], bool], skip: Collection[tuple[int, str]] = ()
     ) -> list[DueEntry]:
-        """Return the entries that are due by ``now_us``, earliest first. They stay in the heap."""
+        """Return the entries that are due by ``now_us``, earliest first, without removing them from the heap."""
         due_rows = []
         pending_indexes = [0]
         while pending_indexes:
@@ -100,13 +100,13 @@ class DueEntries:
             at_us, kind, _, subject_id = self._rows[index]
             if (kind, subject_id) not in skip and applies((at_us, _KINDS[kind], subject_id)):
                 due_rows.append(self._rows[index])
-            pending_indexes += [2 * index + 1, 2 * index + 2]  # the children in the heap
+            pending_indexes += [2 * index + 1, 2 * index + 2]  # this node's children
 
         entries = ((at_us, _KINDS[kind], subject_id) for at_us, kind, _, subject_id in sorted(due_rows))
-        return list(dict.fromkeys(entries))  # without duplicates
+        return list(dict.fromkeys(entries))  # deduplicate
 
     def rename(self, person_id: str, pseudonym: str) -> None:
-        """Replace the id of an erased person."""
+        """Replace an erased person's ID with their pseudonym."""
         for index, (at_us, kind, order, subject_id) in enumerate(self._rows):
             if subject_id == person_id and kind in PERSON_DEADLINES:
                 self._rows[index] = at_us, kind, order, pseudonym

@@ -17,16 +17,16 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 
 WEEK_HOURS = 7 * 24
 HISTORY_HOURS = 8 * WEEK_HOURS
-# Jobs of further places count for ELSEWHERE, until a place has had no job for HISTORY_HOURS.
+# Jobs in any additional places are counted under ELSEWHERE, until some place has had no jobs for HISTORY_HOURS.
 MAX_PLACES = 512
-# When this many jobs have been timed, their weight is halved. So the mean follows the market.
+# Once this many jobs have been timed, the totals are halved so that the mean tracks recent conditions.
 TIMED_JOBS = 2000
-# A job that is cancelled sooner after it joined the queue does not count, so free cancellations cannot skew forecasts.
+# A job cancelled within this time of being queued is not counted, so that free cancellations cannot skew forecasts.
 PATIENCE_US = 5 * 60 * SECOND
 
 
 class Place(NamedTuple):
-    """The part of an H3 cell that lies in a named zone, or in none if ``zone`` is empty."""
+    """The part of an H3 cell that is inside a named zone, or outside any such zone if ``zone`` is empty."""
 
     zone: str
     cell: int
@@ -36,31 +36,31 @@ ELSEWHERE = Place("", 0)
 
 
 def locate_pickup(zones: ZoneSet, pickup: Point) -> Place:
-    """Return the place for which a job counts."""
+    """Return the place under which a pickup is counted."""
     return Place(zones.find_district(*pickup), cell_at(*pickup, AREA_RESOLUTION))
 
 
 def hour_shift_us(at_us: int, time_zone: tzinfo) -> int:
-    """Return how long before the hours of UTC the local hours begin: 0 in most time zones, 30 minutes in India."""
+    """Return how far local hour boundaries precede UTC ones: 0 in most time zones, 30 minutes in India."""
     offset = datetime.fromtimestamp(at_us // SECOND, time_zone).utcoffset()
     return round(offset.total_seconds()) * SECOND % HOUR_US if offset else 0
 
 
 def hour_number(at_us: int, time_zone: tzinfo) -> int:
-    """Return the number of the local hour of a market time. A change of the clocks skips and repeats no number."""
+    """Return the index of the local hour containing a market time. DST changes never skip or repeat an index."""
     return (at_us + hour_shift_us(at_us, time_zone)) // HOUR_US
 
 
 @dataclass(slots=True)
 class DemandHistory:
-    """The jobs of the last HISTORY_HOURS.
+    """Job counts for the last HISTORY_HOURS.
 
     Attributes:
-        jobs: The jobs of each hour by place, shape (HISTORY_HOURS,).
-        last_hour: The number of the hour that the last entry counts.
-        first_us: The market time of the first job; None before it.
-        engaged_us: The time that couriers spent on the timed jobs.
-        timed_jobs: The number of those jobs.
+        jobs: The hourly job counts for each place, shape (HISTORY_HOURS,).
+        last_hour: The hour index of the last entry.
+        first_us: The market time of the first job, or None if there has not been one.
+        engaged_us: The total time that couriers spent on the timed jobs.
+        timed_jobs: The number of timed jobs.
     """
 
     jobs: dict[Place, Ints] = field(default_factory=dict)
@@ -70,7 +70,7 @@ class DemandHistory:
     timed_jobs: int = 0
 
     def add(self, at_us: int, time_zone: tzinfo, place: Place = ELSEWHERE) -> None:
-        """Count a job that needs a courier from ``at_us`` on. Add jobs in order of time."""
+        """Count a job that needs a courier from ``at_us``. Jobs must be added in chronological order."""
         if self.first_us is None:
             self.first_us = at_us
 
@@ -87,7 +87,7 @@ class DemandHistory:
         self.jobs[place][-1] += 1
 
     def cancel(self, at_us: int, time_zone: tzinfo, place: Place, now_us: int) -> None:
-        """Stop counting a job that was added at ``at_us``, unless it has waited for PATIENCE_US."""
+        """Remove a job added at ``at_us`` from the counts, unless it has waited for at least PATIENCE_US."""
         row = self.jobs.get(place)
         age_hours = self.last_hour - hour_number(at_us, time_zone)
         if row is None or now_us - at_us >= PATIENCE_US:
@@ -97,7 +97,7 @@ class DemandHistory:
             row[-1 - age_hours] -= 1
 
     def add_engaged(self, engaged_us: int, jobs: int) -> None:
-        """Count a courier's time on jobs, and the number of jobs that have ended with it."""
+        """Add a courier's engaged time and the number of jobs that they finished in that time."""
         self.engaged_us += engaged_us
         self.timed_jobs += jobs
         if self.timed_jobs >= TIMED_JOBS:
@@ -105,7 +105,7 @@ class DemandHistory:
             self.timed_jobs //= 2
 
     def counts_until(self, hour: int) -> Ints:
-        """Return the jobs of each place in the hours up to the one with this number, shape (places, HISTORY_HOURS)."""
+        """Return each place's hourly job counts up to the hour with index ``hour``, shape (places, HISTORY_HOURS)."""
         elapsed_hours = min(max(hour - self.last_hour, 0), HISTORY_HOURS)
         counts = np.zeros((len(self.jobs), HISTORY_HOURS), np.int64)
         for row, jobs in zip(counts, self.jobs.values(), strict=True):
@@ -113,7 +113,7 @@ class DemandHistory:
         return counts
 
     def save(self) -> snapshot_pb.DemandHistory:
-        """Return the history as a message."""
+        """Serialise the history for a snapshot."""
         saved = snapshot_pb.DemandHistory(
             last_hour=self.last_hour,
             first_time=None if self.first_us is None else timestamp(self.first_us),
@@ -127,7 +127,7 @@ class DemandHistory:
 
     @classmethod
     def restore(cls, saved: snapshot_pb.DemandHistory) -> DemandHistory:
-        """Return the history of a message."""
+        """Restore the history from a snapshot."""
         jobs = {}
         for row in saved.places:
             leading_zeros = HISTORY_HOURS - len(row.jobs)

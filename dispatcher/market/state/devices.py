@@ -23,14 +23,14 @@ from gig.v1.snapshot_pb2 import MarketSnapshot
 
 # A device that has not renewed its token for this long needs a new invitation.
 SESSION_US = 30 * DAY_US
-# How long the market remembers a person's sign-outs after the last one: longer than providers keep a session.
+# How long a person's sign-outs are retained after the latest one. This outlasts identity providers' sessions.
 SIGN_OUT_RETENTION_US = 400 * DAY_US
-# The kinds of devices that never expire.
+# Device kinds that never expire.
 KEY_KINDS = access_pb.DEVICE_KIND_CLIENT_KEY, access_pb.DEVICE_KIND_TRACKER_KEY
 
 
 def device_key(secret: bytes, person_id: str, device_id: str) -> bytes:
-    """Return the hash that stands for a signed-out JWT device on the log. It reveals no id, and outlives an erasure."""
+    """Return the hash that identifies a signed-out JWT device in the log. It reveals no IDs and survives erasure."""
     return keyed_hash(secret, pack(("device", person_id, device_id)))
 
 
@@ -39,21 +39,21 @@ class Access(FeatureState):
     """The devices that have access, and those that have lost it.
 
     Attributes:
-        devices: The invitations, invited devices and keys, by id.
-        sign_outs: The sign-outs of JWTs, by person.
+        devices: The invitations, invited devices and keys, by ID.
+        sign_outs: The JWT sign-outs, by person ID.
     """
 
     devices: dict[str, snapshot_pb.KeptDevice] = field(default_factory=dict)
     sign_outs: dict[str, snapshot_pb.SignOuts] = field(default_factory=dict)
-    # The day, counted from the Unix epoch, on which expired records were last dropped
+    # The day on which expired records were last purged, in days since the Unix epoch.
     swept_day: int = 0
-    # person -> ids of their devices; follows from devices
+    # person ID -> device IDs; derived from devices
     _ids_by_person: dict[str, dict[str, None]] = field(default_factory=dict)
-    # device key -> the time after which a new sign-in counts; follows from sign_outs
+    # device key -> time after which a new sign-in is valid; derived from sign_outs
     signed_out_keys: dict[bytes, int] = field(default_factory=dict)
 
     def device(self, device_id: str, wall_us: int) -> snapshot_pb.KeptDevice | None:
-        """Return an invitation, invited device or key, or None if it has ended."""
+        """Return an invitation, invited device or key, or None if it is unknown or has expired."""
         record = self.devices.get(device_id)
         if record is None:
             return None
@@ -62,16 +62,16 @@ class Access(FeatureState):
         return record if is_valid else None
 
     def get_device_ids(self, person_id: str) -> list[str]:
-        """Return the ids of a person's invitations and invited devices, the oldest first. Some may have expired."""
+        """Return the IDs of a person's invitations and invited devices, oldest first. Some may have expired."""
         return list(self._ids_by_person.get(person_id, ()))
 
     def add(self, record: snapshot_pb.KeptDevice) -> None:
-        """Add a device, or replace the one with its id."""
+        """Add a device, replacing any existing device with the same ID."""
         self.devices[record.device.device_id] = record
         self._ids_by_person.setdefault(record.device.person_id, {})[record.device.device_id] = None
 
     def remove(self, device_id: str) -> None:
-        """Remove a device, if it is still there."""
+        """Remove a device if it exists."""
         record = self.devices.pop(device_id, None)
         if record is None:
             return
@@ -82,7 +82,7 @@ class Access(FeatureState):
             del self._ids_by_person[record.device.person_id]
 
     def forget_key(self, key: bytes) -> None:
-        """Forget the sign-out of a device with a JWT. After an erasure, it may be listed under a pseudonym."""
+        """Delete a JWT device's sign-out record, which may be stored under a pseudonym after an erasure."""
         if self.signed_out_keys.pop(key, None) is None:
             return
 
@@ -93,7 +93,7 @@ class Access(FeatureState):
                     return
 
     def drop_expired(self, wall_us: int) -> None:
-        """Drop expired devices and old sign-outs, at most once a day."""
+        """Purge expired devices and old sign-outs. This runs at most once per day."""
         if wall_us // DAY_US == self.swept_day:
             return
         self.swept_day = wall_us // DAY_US

@@ -12,7 +12,7 @@ from gig.v1 import events_pb2 as events_pb
 
 
 class Drafts:
-    """The events of one decision: numbered after the last event of the state, and all at the same time."""
+    """One decision's draft events. They share a timestamp, and their sequence numbers continue from the state's."""
 
     def __init__(self, state: MarketState, now_us: int) -> None:
         self.events: list[events_pb.Event] = []
@@ -32,18 +32,18 @@ class Drafts:
         return event
 
     def set_occurred(self, occurred: events_pb.Occurred) -> None:
-        """Give all steps that are drafted so far the time of a late report."""
+        """Backdate all step events drafted so far to the time given in a late report."""
         for event in self.events:
             body_name = event.WhichOneof("body")
             if body_name in STEPS:
                 getattr(event, body_name).occurred.CopyFrom(occurred)
 
     def new_id(self, kind: str, event: events_pb.Event, index: int = 0) -> str:
-        """Return the id of something that a drafted event creates. ``index`` counts things of the same ``kind``."""
+        """Return an ID for an entity that a draft event creates. ``index`` distinguishes entities of the same kind."""
         return new_id(self._state.market_id, self._state.secret, kind, event.sequence, index)
 
     def attach_idempotency_key(self, request: RequestKey, subject_id: str) -> None:
-        """Record the request on the first event, so that a repetition returns ``subject_id`` and changes nothing."""
+        """Record the request on the first event, so that retries are idempotent and return ``subject_id``."""
         if not self.events:
             return
 

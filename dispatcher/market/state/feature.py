@@ -28,14 +28,14 @@ class FeatureState(ABC):
     @classmethod
     @abstractmethod
     def restore(cls, saved: MarketSnapshot) -> Self:
-        """Return the state that ``save`` wrote. Copy each message, or it keeps the whole snapshot in memory."""
+        """Restore the state written by ``save``. Copy each message, otherwise it keeps the whole snapshot in memory."""
 
     @abstractmethod
     def rename(self, erased: Erased, touched: TouchedRecords, /) -> None:
-        """Pseudonymise an erased person, so that the state equals a replay of the rewritten log."""
+        """Pseudonymise an erased person, so that the state matches a replay of the rewritten log."""
 
 
-# Events that name a review by its id, beside those that contain the review.
+# Events that refer to a review by ID, as opposed to those that embed the review.
 _REVIEW_BODIES = require_known_keys(
     frozenset({"review_statement_added", "review_claimed", "review_opinion_given"}),
     BODIES,
@@ -46,9 +46,9 @@ _SERIES_BODIES = get_bodies_with("series")
 
 @dataclass(frozen=True, slots=True)
 class RewrittenRequest:
-    """A request on the rewritten log.
+    """A request as it appears in the rewritten log.
 
-    ``sequence`` identifies its event. ``body`` is the serialized request.
+    ``sequence`` identifies its event, and ``body`` is the serialised request.
     """
 
     sequence: int
@@ -57,14 +57,14 @@ class RewrittenRequest:
 
 @dataclass(slots=True)
 class TouchedRecords:
-    """The records that events about a person concern.
+    """The records affected by the events that mention a person.
 
     Attributes:
-        jobs: The ids of jobs.
-        series: The ids of series.
-        offers: The ids of offers.
-        reviews: The ids of reviews.
-        accounts: The people whose standing changed.
+        jobs: The job IDs.
+        series: The series IDs.
+        offers: The offer IDs.
+        reviews: The review IDs.
+        accounts: The IDs of the people whose standing changed.
         requests: The rewritten requests, by their original key.
     """
 
@@ -76,7 +76,7 @@ class TouchedRecords:
     requests: dict[bytes, RewrittenRequest] = field(default_factory=dict)
 
     def add_event(self, original_request: events_pb.Request, event: events_pb.Event) -> None:
-        """Add the records of a rewritten event, which had ``original_request`` before."""
+        """Add the records affected by a rewritten event. ``original_request`` is its request before the rewrite."""
         body = event.WhichOneof("body")
         self.jobs.update(get_event_job_ids(event))
 
@@ -100,7 +100,7 @@ class TouchedRecords:
             self.requests[original_request.call_key] = rewritten
 
     def update(self, other: TouchedRecords) -> None:
-        """Add other records."""
+        """Merge ``other`` into this collection."""
         self.jobs |= other.jobs
         self.series |= other.series
         self.offers |= other.offers
@@ -110,20 +110,20 @@ class TouchedRecords:
 
 
 def select_records(records: Mapping[str, Value], ids: Collection[str]) -> dict[str, Value]:
-    """Return the records with these ids, in time proportional to the smaller collection."""
+    """Return the records with the given IDs, in time proportional to the size of the smaller collection."""
     if len(ids) <= len(records):
         return {record_id: records[record_id] for record_id in ids if record_id in records}
     return {record_id: record for record_id, record in records.items() if record_id in ids}
 
 
 def rename_key(by_person: dict[str, Value], erased: Erased) -> None:
-    """Move an erased person's entry to their pseudonym, at the end of the dictionary."""
+    """Rekey an erased person's entry by their pseudonym, which moves it to the end of the dictionary."""
     if erased.person_id in by_person:
         by_person[erased.pseudonym] = by_person.pop(erased.person_id)
 
 
 def rename_key_in_order(by_person: dict[str, Value], erased: Erased) -> None:
-    """Move an erased person's entry to their pseudonym, and keep its position. This copies the dictionary."""
+    """Rekey an erased person's entry by their pseudonym, preserving its position. This rebuilds the dictionary."""
     if erased.person_id in by_person:
         renamed = {erased.rename(name): value for name, value in by_person.items()}
         by_person.clear()

@@ -23,10 +23,10 @@ class Incidents(FeatureState):
     """Recent incidents, oldest first.
 
     Attributes:
-        interrupted: The jobs that left a courier before completion, by (job id, courier id).
-        reported_late: The same records while they contain reports that wait for an operator. These never expire.
-        cash_differences: The cash reports that differ from the amount due, without postings, by (job id, stop id).
-        setbacks: The unresolved reports that a courier handed a job back or found nobody there, by job id.
+        interrupted: Jobs that were removed from a courier before completion, by (job ID, courier ID).
+        reported_late: Interrupted jobs with reports that are awaiting an operator's decision. These never expire.
+        cash_differences: Cash reports that differ from the amount due, without postings, by (job ID, stop ID).
+        setbacks: Unresolved reports that a courier handed a job back or found nobody at a stop, by job ID.
     """
 
     interrupted: OrderedDict[tuple[str, str], snapshot_pb.InterruptedJob] = field(default_factory=OrderedDict)
@@ -35,13 +35,13 @@ class Incidents(FeatureState):
     setbacks: dict[str, events_pb.StopReported] = field(default_factory=dict)
 
     def find_interrupted(self, job_id: str, courier_id: str) -> snapshot_pb.InterruptedJob | None:
-        """Return the record of a job that has left a courier, or None."""
+        """Return the record of a courier's interrupted job, or None."""
         return self.reported_late.get((job_id, courier_id)) or self.interrupted.get((job_id, courier_id))
 
     def store_interrupted(self, record: snapshot_pb.InterruptedJob) -> None:
-        """Store the record of a job that has left a courier. Records that wait for an operator are kept apart."""
+        """Store an interrupted job's record. It goes in ``reported_late`` if it needs an operator's decision."""
         key = record.job_id, record.courier_id
-        # Remove it first, so that it becomes the newest one.
+        # Remove any existing entry first, so that the record moves to the end.
         self.interrupted.pop(key, None)
         self.reported_late.pop(key, None)
 
@@ -76,6 +76,6 @@ class Incidents(FeatureState):
                 if courier_id == erased.person_id or job_id in touched.jobs:
                     redact_record(record, erased)
 
-                # Reinsert every record, to keep their order.
+                # Reinsert every record to preserve the order.
                 del records[job_id, courier_id]
                 records[job_id, erased.rename(courier_id)] = record

@@ -18,8 +18,8 @@ class Patience(NamedTuple):
     """How long a job can wait for its pickup, in market time.
 
     Attributes:
-        until_us: Until when the client's time windows let the job wait.
-        last_chance_us: The latest pickup that meets all hard windows, or NEVER.
+        until_us: The time until which the client's time windows allow the job to wait.
+        last_chance_us: The latest pickup time that satisfies all hard windows, or NEVER.
     """
 
     until_us: int
@@ -28,16 +28,16 @@ class Patience(NamedTuple):
 
 # --- Learned times by place
 
-# The market forgets a place without a job for this long, or sooner if the policy coarsens positions sooner.
+# A place is forgotten after this long without a job, or earlier if the policy coarsens positions before then.
 PLACE_RETENTION_US = 28 * 86_400 * SECOND
-# The weights of the prior, the market and the place. Preparation times vary much more between shops than within one,
+# Weights for the prior, the market and the place. Preparation times vary much more between shops than within one,
 # so a shop's first order outweighs the market's median. A single stop duration says little about its place.
 _PREPARATION_WEIGHTS = (5, 0.2, 5)
 _STOP_WEIGHTS = (5, 5, 5)
 
 
 def new_learned_times() -> dict[int, NestedMedians]:
-    """Return the estimators of a new market, by LearnedTime."""
+    """Return the initial estimators for a new market, keyed by LearnedTime."""
     estimators: dict[int, NestedMedians] = {}
     for kind in snapshot_pb.LearnedTime.values():
         if kind == snapshot_pb.LEARNED_TIME_PREPARATION:
@@ -49,32 +49,32 @@ def new_learned_times() -> dict[int, NestedMedians]:
 
 # --- Learned delays
 #
-# Learned delays affect only the times that clients see, not the decisions of rounds.
+# Learned delays only affect the ETAs shown to clients, not matching decisions.
 
-# The moving averages cover about this many of the latest legs.
+# The moving averages cover roughly this many recent legs.
 RECENT_LEGS = 1000
 # Prior: a new market acts as if the travel model had been exact on PRIOR_LEGS legs of each length (seconds).
 PRIOR_LEGS = 5.0
 PRIOR_LENGTHS_S = (0.0, 600.0)
-# The bounds of a leg's duration, as multiples of the model's.
+# Bounds on a leg's duration, as multiples of the modelled duration.
 MIN_LEG_RATIO = 0.25
 MAX_LEG_RATIO = 4.0
-# The seconds that the start and the end of a leg may add to the upper bound.
+# Extra seconds allowed above the upper bound, for overhead at the start and end of a leg.
 MAX_ADDED_S = 300.0
-# Prior: later jobs delay nobody. It has the weight of one job with 10 minutes of slack (``spare_s``) that waits for 5.
+# Prior: later jobs cause no delay. Weighted as one job with 10 minutes of slack (``spare_s``) that waits 5 minutes.
 PRIOR_SPARE_S2 = 600.0 * 300.0
-# Cap on a job's slack in seconds. A job without a promise has this much.
+# Cap on a job's slack, in seconds. Also used as the slack of jobs without a promise.
 MAX_SPARE_S = 600
-# Cap on the seconds of delay that one job adds, because a place without a route is infinitely far.
+# Cap on the delay that one job can add, in seconds, because the travel time to an unreachable place is infinite.
 MAX_DELAY_S = 3600.0
-# The greatest share of a wait that is expected to come from later jobs.
+# Maximum fraction of an expected wait that can be attributed to later jobs.
 MAX_ADDED_SHARE = 0.75
-# Half-life of the weight of an observed wait, in market seconds.
+# Half-life of an observed wait's weight, in seconds of market time.
 HALF_LIFE_S = 300.0
 
 
 class OpenStop(NamedTuple):
-    """A stop that an accepted job waits for. At its acceptance, later jobs could delay the job by ``spare_s``."""
+    """A pending stop of an accepted job. ``spare_s`` is how much later jobs could delay it, as of its acceptance."""
 
     job_id: str
     kind: job_pb.StopPurpose.ValueType
@@ -82,7 +82,7 @@ class OpenStop(NamedTuple):
 
 
 def find_awaited_stops(plan: Iterable[StopKey | job_pb.PlanStop], spare_s: Mapping[str, int]) -> list[OpenStop]:
-    """Return the pickups and drop-offs of a plan, for the jobs that have an entry in ``spare_s``."""
+    """Return a plan's pickups and drop-offs for the jobs that have an entry in ``spare_s``."""
     return [
         OpenStop(stop.job_id, stop.purpose, spare_s[stop.job_id])
         for stop in plan
@@ -95,13 +95,13 @@ class StopDelays:
     """Learned delays. ``spare_s2``, ``added_s`` and ``open_s`` are indexed by StopPurpose.
 
     Attributes:
-        legs: The number of legs, and the sums of x, y, x² and xy, where x is the duration by the travel model and y
-            the actual one, in seconds.
+        legs: The number of legs, and the sums of x, y, x² and xy, where x is the modelled duration and y the actual
+            duration, in seconds.
         spare_s2: The integral of ``open_s`` over time.
-        added_s: By how much later jobs delayed stops.
-        as_of_us: The market time at which the integral ends.
-        open_s: The sum of the ``spare_s`` of the stops.
-        stops: The stops that accepted jobs wait for, by courier number.
+        added_s: The total delay that later jobs have added to stops.
+        as_of_us: The market time up to which the integral has been computed.
+        open_s: The total ``spare_s`` of the pending stops.
+        stops: The pending stops of accepted jobs, by courier number.
     """
 
     legs: list[float] = field(default_factory=lambda: [0.0] * 5)
@@ -112,7 +112,7 @@ class StopDelays:
     stops: dict[int, list[OpenStop]] = field(default_factory=dict)
 
     def add_leg(self, model_s: float, actual_s: float) -> None:
-        """Count a leg that a courier has driven."""
+        """Update the model with a leg that a courier has driven."""
         if not model_s < MAX_DELAY_S:  # such a long leg would dominate the fit
             return
 
@@ -128,7 +128,7 @@ class StopDelays:
         ]
 
     def expected_leg_s(self, model_s: float) -> float:
-        """Return the expected seconds of a leg, from a least-squares line fitted to the recent legs."""
+        """Return a leg's expected duration in seconds, from a least-squares line fitted to recent legs."""
         count, x, y, xx, xy = self.legs
         for length_s in PRIOR_LENGTHS_S:
             count += PRIOR_LEGS
@@ -145,7 +145,7 @@ class StopDelays:
         return max(intercept_s + slope * model_s, 0.0)
 
     def change_plan(self, number: int, stops: list[OpenStop], now_us: int) -> None:
-        """Count the waits up to now. Then replace the open stops of courier ``number`` with ``stops``."""
+        """Accumulate the waits up to ``now_us``, then replace courier ``number``'s open stops with ``stops``."""
         if now_us > self.as_of_us:
             elapsed_s = (now_us - self.as_of_us) / SECOND
             self.as_of_us = now_us
@@ -162,20 +162,20 @@ class StopDelays:
             self.stops[number] = stops
 
     def add_delay(self, kind: job_pb.StopPurpose.ValueType, seconds: float) -> None:
-        """Count that a new job delays a stop of an earlier one. Negative if the stop comes earlier."""
+        """Record that a new job delays an earlier job's stop. ``seconds`` is negative if the stop moves earlier."""
         self.added_s[kind] += min(max(seconds, -MAX_DELAY_S), MAX_DELAY_S)
 
     def expected_wait_s(self, kind: job_pb.StopPurpose.ValueType, wait_s: float, spare_s: int) -> float:
-        """Return how long a job waits for a stop that would be ``wait_s`` away without later jobs.
+        """Return the expected wait for a stop that would be ``wait_s`` away if no other jobs were added.
 
-        Later jobs add at most ``spare_s``, because rounds keep the promise.
+        Later jobs add at most ``spare_s``, because rounds respect the promised time.
         """
         share = spare_s * self.added_s[kind] / (self.spare_s2[kind] + PRIOR_SPARE_S2)
         share = min(max(share, 0.0), MAX_ADDED_SHARE)
         return min(wait_s / (1 - share), wait_s + spare_s)
 
     def save(self) -> snapshot_pb.StopDelays:
-        """Return the delays as a message."""
+        """Serialise the delays for a snapshot."""
         return snapshot_pb.StopDelays(
             legs=self.legs,
             spare_s2=self.spare_s2,
@@ -186,7 +186,7 @@ class StopDelays:
 
     @classmethod
     def restore(cls, saved: snapshot_pb.StopDelays) -> StopDelays:
-        """Return the saved delays without open stops. Add each courier's stops with ``change_plan``."""
+        """Restore the delays from a snapshot, without the open stops. Add each courier's stops with ``change_plan``."""
         return cls(
             legs=list(saved.legs),
             spare_s2=list(saved.spare_s2),

@@ -28,8 +28,8 @@ class Learned(FeatureState):
         delays: How actual travel times and waits differ from planned ones.
         times: Preparation and stop durations, by ``LearnedTime``.
         demand: The job counts by hour and place.
-        arrivals: The estimator of arrival times at the drop-off.
-        traffic: The slowdown of each vehicle type.
+        arrivals: The model that predicts drop-off arrival times.
+        traffic: The traffic slowdown for each vehicle type.
     """
 
     delays: StopDelays = field(default_factory=StopDelays)
@@ -66,4 +66,4 @@ class Learned(FeatureState):
         return learned
 
     def rename(self, _erased: Erased, _touched: TouchedRecords) -> None:
-        """Do nothing: the statistics contain no person ids."""
+        """Do nothing: the statistics contain no person IDs."""

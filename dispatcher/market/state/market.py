@@ -68,10 +68,10 @@ from ratings.book import RatingBook
 
 @dataclass(slots=True, kw_only=True)
 class MarketState:
-    """Everything that a market remembers. Read it from outside this package through dispatcher.market.queries.
+    """A market's complete in-memory state. Code outside this package should read it via dispatcher.market.queries.
 
-    Jobs, couriers, the policy and the zones are fields of this class, because every feature uses them. Each other
-    feature has one ``FeatureState``, which saves, restores and pseudonymises itself.
+    Jobs, couriers, the policy and the zones are direct fields, because every feature uses them. Each remaining
+    feature has its own ``FeatureState``, which saves, restores and pseudonymises itself.
     """
 
     market_id: str = ""
@@ -80,7 +80,7 @@ class MarketState:
     sequence: int = 0
     time_us: int = 0
     due: DueEntries = field(default_factory=DueEntries)
-    # Market time until which no record is old enough to be dropped
+    # No record is old enough to be evicted before this market time.
     forget_us: int = field(init=False)
 
     # --- Policy. ``enforce`` sets these fields.
@@ -96,11 +96,11 @@ class MarketState:
 
     zones: ZoneSet = field(default_factory=ZoneSet)
     zones_geojson: str = ""
-    # The version of the zones: the sequence number of the event that set them.
+    # The zones' version: the sequence number of the event that set them.
     zones_sequence: int = 0
     # zone name -> intake pause, which may have expired
     pauses: dict[str, types_pb.IntakePause] = field(default_factory=dict)
-    # Digest of the travel-time table that the market uses according to its log; empty if it uses none.
+    # Digest of the market's travel-time table as recorded in the log; empty if the market doesn't use one.
     roads_digest: bytes = b""
     travel: TravelTime = DEFAULT_STRAIGHT_LINE
     vehicles: Vehicles = field(
@@ -109,9 +109,9 @@ class MarketState:
 
     # --- Inputs that do not come from the log
 
-    # The travel-time table and the router
+    # The travel-time table and the router.
     roads: Roads = field(default_factory=Roads)
-    # The plugins of a replay
+    # The plugins used in a replay.
     plugins: Plugins = NO_PLUGINS
     # Live data from couriers' phones. None in a simulation, which needs no evidence.
     phones: Phones | None = None
@@ -121,15 +121,15 @@ class MarketState:
     jobs: dict[str, job_pb.Job] = field(default_factory=dict)
     last_job_number: int = 0
     client_jobs: ClientJobs = field(default_factory=ClientJobs)
-    # For jobs that have not ended: their expected stops as plain numbers. ``read_stops`` writes both.
+    # The expected stops and wait limits of unfinished jobs, as plain numbers. ``read_stops`` maintains both.
     visits: dict[str, list[Visit]] = field(default_factory=dict)
     patience: dict[str, Patience] = field(default_factory=dict)
     queue: dict[str, QueuedJob] = field(default_factory=dict)
-    # job id -> market time at which the job last joined the queue, in order of time; derived from jobs
+    # job ID -> market time at which the job last joined the queue, in chronological order; derived from jobs
     queued_us: dict[str, int] = field(default_factory=dict)
-    # job id -> due pickup time of a scheduled job; derived from jobs
+    # job ID -> due pickup time of a scheduled job; derived from jobs
     scheduled: dict[str, int] = field(default_factory=dict)
-    # (market time, job id) of the ended jobs that are still in memory, in order of time
+    # (market time, job ID) for each finished job that is still in memory, in chronological order
     ended: deque[tuple[int, str]] = field(default_factory=deque)
 
     # --- Couriers
@@ -140,7 +140,7 @@ class MarketState:
     clocks: dict[str, Clock] = field(default_factory=dict)
     # Couriers whose phone has been silent since a pickup (their record has silent_since).
     silent: dict[str, None] = field(default_factory=dict)
-    # courier id -> scheduled jobs that the courier has reserved; derived from jobs
+    # courier ID -> scheduled jobs that the courier has reserved; derived from jobs
     reserved: dict[str, dict[str, None]] = field(default_factory=dict)
 
     # --- Features
@@ -177,14 +177,14 @@ class MarketState:
         self.standing.former_names.secret = secret
 
     def renew_travel(self) -> None:
-        """Make the travel model of the policy and the roads."""
+        """Rebuild the travel model from the current policy and road data."""
         roads = self.roads if self.roads_digest or self.policy.travel.HasField("roads") else None
         self.travel = build_travel_model(self.policy, self.time_zone, roads)
         self.vehicles = Vehicles(self.policy.travel, self.travel)
         self.columns.nominal_ends_us.clear()
 
     def enforce(self, policy: policy_pb.Policy, time_zone_rules: bytes) -> None:
-        """Put a policy into force, with the rules of its time zone."""
+        """Put a policy into effect, along with its time zone rules."""
         self.policy = policy
         self.time_zone_rules = time_zone_rules
         self.time_zone = get_policy_time_zone(policy, time_zone_rules)
@@ -197,11 +197,11 @@ class MarketState:
             self.read_stops(self.jobs[job_id])
 
     def get_job_policy(self, job: job_pb.Job) -> policy_pb.Policy:
-        """Return the policy by which a job was priced. Its terms of payment hold until the job ends."""
+        """Return the policy under which a job was priced. Its payment terms apply until the job ends."""
         return self.policies_since(job.policy_version)[0] if self.policy_history.earlier else self.policy
 
     def get_job_rules(self, job: job_pb.Job) -> JobRules:
-        """Return the rules of the policy by which a job was priced, with the rates of the job's own tariffs."""
+        """Return the rules of the policy under which a job was priced, with rates from the job's own tariffs."""
         policy = self.get_job_policy(job)
         rules = self.job_rules if policy is self.policy else build_job_rules(policy)
         if not (job.tariff_version or rules.has_timed_tariffs):
@@ -216,58 +216,58 @@ class MarketState:
         return replace(rules, rates={job.kind: rates}, paid_waiting={job.kind: build_waiting_terms(pay)})
 
     def next_hourly_wage(self, courier_id: str, policy: policy_pb.Policy | None = None) -> int:
-        """Return the wage of a shift that the courier begins now, in minor units; 0 if they are paid by the job."""
+        """Return the hourly wage for a shift starting now, in minor units, or 0 if the courier is paid per job."""
         profile = self.people.profiles.get(courier_id)
         if profile and profile.HasField("hourly_wage"):
             return profile.hourly_wage
         return (policy or self.policy).employment.hourly_wage
 
     def is_hourly(self, courier_id: str) -> bool:
-        """Return whether the courier's present or last shift is paid by the hour."""
+        """Return whether the courier's current or most recent shift is paid by the hour."""
         return self.courier_index.get(courier_id) in self.columns.hourly
 
     def will_be_hourly(self, courier_id: str) -> bool:
-        """Return whether the courier's present or next shift is paid by the hour."""
+        """Return whether the courier's current or next shift is paid by the hour."""
         if self.is_online(courier_id):
             return self.is_hourly(courier_id)
         return self.next_hourly_wage(courier_id) > 0
 
     def fare_tariff(self, job: job_pb.Job) -> policy_pb.Tariff | None:
-        """Return the tariff by which the client pays for a job, or None if the policy has none for its kind."""
+        """Return the tariff that determines a job's fare, or None if the policy has none for this kind of job."""
         fares = self._get_client_fares(job) if job.tariff_version else ()
         return find_tariff(job.kind, fares or self.get_job_policy(job).fares, job.fare_tariff_name)
 
     def pay_tariff(self, job: job_pb.Job) -> policy_pb.Tariff | None:
-        """Return the tariff by which the courier is paid for a job, or None if the policy has none for its kind."""
+        """Return the tariff that determines a job's pay, or None if the policy has none for this kind of job."""
         return find_tariff(job.kind, self.get_job_policy(job).pays, job.pay_tariff_name)
 
     def choose_tariffs(self, job: job_pb.Job, pickup_us: int) -> None:
-        """Record in a job that is being priced which of its fares and pays apply to a pickup at this time."""
+        """Select the fare and pay tariffs for a pickup at ``pickup_us``, and record them on the job being priced."""
         policy = self.get_job_policy(job)
         pickup = datetime.fromtimestamp(pickup_us // SECOND, self.time_zone)
         job.fare_tariff_name = choose_tariff(job.kind, self._get_client_fares(job) or policy.fares, pickup)
         job.pay_tariff_name = choose_tariff(job.kind, policy.pays, pickup)
 
     def _get_client_fares(self, job: job_pb.Job) -> Sequence[policy_pb.Tariff]:
-        """Return the client's own fares by which a job is priced; none if those of the policy apply."""
+        """Return the client-specific fares used to price a job, or an empty sequence if the policy's fares apply."""
         versions = self.people.client_tariffs.get(job.client_id, ())
         return next((tariff.fares for tariff in versions if tariff.version == job.tariff_version), ())
 
     def policies_since(self, version: int) -> list[policy_pb.Policy]:
-        """Return the policy with this version and all later ones, the present one last.
+        """Return the policy with this version and all later ones, ending with the current policy.
 
-        Policies that were replaced without ``keeps_terms`` are missing.
+        Policies that were replaced without ``keeps_terms`` are omitted.
         """
         return [*(policy for policy in self.policy_history.earlier if policy.version >= version), self.policy]
 
     def job(self, job_id: str) -> job_pb.Job:
-        """Return a job. Raise NotFound."""
+        """Return a job by ID. Raise NotFound if it is not in memory."""
         if job_id not in self.jobs:
             raise NotFound("job", job_id)
         return self.jobs[job_id]
 
     def read_stops(self, job: job_pb.Job) -> None:
-        """Update ``visits``, ``patience`` and ``scheduled`` after a change of a job's route or its ready time."""
+        """Update ``visits``, ``patience`` and ``scheduled`` after a job's route or ready time has changed."""
         visits = build_visits(job, self.job_rules.default_service_us, expected=True)
         self.visits[job.job_id] = visits
         self.patience[job.job_id] = Patience(
@@ -277,7 +277,7 @@ class MarketState:
             self.scheduled[job.job_id] = due_pickup_us(job)
 
     def with_jobs(self, *jobs: job_pb.Job) -> MarketState:
-        """Return a view of the state with other records of some jobs, for a rule that tries out a change."""
+        """Return a view of the state with the given job records overlaid, for trying out a change."""
         view = copy(self)
         for name in ("jobs", "visits", "patience", "scheduled"):
             setattr(view, name, ChainMap({}, getattr(self, name)))
@@ -288,7 +288,7 @@ class MarketState:
         return view
 
     def visit(self, stop: StopKey | job_pb.PlanStop) -> Visit:
-        """Return the visit of a stop in a plan. Raise KeyError if no route has that stop."""
+        """Return the visit for a plan stop. Raise KeyError if the stop is not on its job's route."""
         stop_id = stop.stop_id
         for visit in self.visits[stop.job_id]:
             if visit.key.stop_id == stop_id:
@@ -296,66 +296,66 @@ class MarketState:
         raise KeyError(stop_id)
 
     def courier(self, courier_id: str) -> courier_pb.Courier:
-        """Return a courier. Raise NotFound."""
+        """Return a courier by ID. Raise NotFound if they have never started a shift."""
         if courier_id not in self.couriers:
             raise NotFound("courier", courier_id, f"courier {courier_id!r} has not started a shift: go online first")
         return self.couriers[courier_id]
 
     def is_online(self, courier_id: str) -> bool:
-        """Return whether a person is in a shift."""
+        """Return whether a courier is currently on shift."""
         return courier_id in self.couriers and self.couriers[courier_id].state != courier_pb.COURIER_STATE_OFFLINE
 
     def last_position(self, courier_id: str, update: PositionUpdate | None) -> types_pb.Position:
-        """Return where a courier is: by the phone's ``update`` if there is one, otherwise by the log."""
+        """Return a courier's position from the live ``update`` if there is one, otherwise from the log."""
         if update is not None:
             return types_pb.Position(latitude=update.latitude, longitude=update.longitude)
         return self.columns.last_position(self.courier_index[courier_id])
 
     def position_for_pay(self, courier_id: str, update: PositionUpdate | None) -> PositionUpdate | None:
-        """Return the live position ``update``, or a newer inaccurate fix, so that poor reception costs no pay."""
+        """Return the live ``update``, or a newer low-accuracy GPS fix, so that poor reception does not reduce pay."""
         if self.phones is None or update is None:
             return update
         rough_fix = self.phones.rough_fixes.get(self.courier_index[courier_id], update)
         return rough_fix if rough_fix.time_us > update.time_us else update
 
     def position_delta(self, courier_id: str, update: PositionUpdate | None) -> PositionDelta:
-        """Return how the position from a courier's phone differs from the log."""
+        """Return a delta with the courier's live position, or an empty delta if ``update`` is None."""
         if update is None:
             return PositionDelta.none()
         return PositionDelta.for_courier(self.courier_index[courier_id], update.latitude, update.longitude)
 
     def get_rating_book(self, person_id: str) -> RatingBook:
-        """Return the ratings of couriers if the person was ever online, otherwise the ratings of clients."""
+        """Return the courier rating book if the person has ever been online, otherwise the client rating book."""
         if person_id in self.courier_index:
             return self.ratings.of_couriers
         return self.ratings.of_clients
 
     def rating_window_end_us(self, start_us: int) -> int:
-        """Return the market time from which a job can no longer be rated, if its end was reported at ``start_us``."""
+        """Return the market time at which the rating window closes for a job whose end was reported at ``start_us``."""
         return start_us + duration_us(self.policy.ratings.window)
 
     def push_rating_release(self, hidden: events_pb.RatingHidden) -> None:
-        """Add the deadline at which a hidden rating takes effect."""
+        """Schedule the release of a hidden rating."""
         self.due.push(self._release_us(hidden), Due.RATING, hidden.rating.job_id)
 
     def _release_us(self, hidden: events_pb.RatingHidden) -> int:
         return self.rating_window_end_us(timestamp_us(hidden.window_start_time))
 
     def next_due(self, skip: Collection[tuple[int, str]] = ()) -> int | None:
-        """Return the market time of the next deadline, or None. A deadline whose check fails counts as current."""
+        """Return the market time of the next deadline, or None. A deadline whose check raises is treated as current."""
         return self.due.next_us(self._may_be_current, skip)
 
     def due_by(self, now_us: int, skip: Collection[tuple[int, str]] = (), *, lenient: bool = False) -> list[DueEntry]:
-        """Return the deadlines up to ``now_us``, earliest first.
+        """Return the deadlines that are due by ``now_us``, earliest first.
 
-        With ``lenient``, a deadline that cannot be checked counts as current. Otherwise its exception is raised.
+        If checking a deadline raises, the exception propagates, unless ``lenient`` is set to treat it as current.
         """
         return self.due.list_due(now_us, self._may_be_current if lenient else self.is_current, skip)
 
     def _may_be_current(self, entry: DueEntry) -> bool:
-        """Return whether a deadline is current. Return True if any failure prevents the check.
+        """Return whether a deadline is current, or True if the check raises an exception.
 
-        The decision about the deadline then meets the same failure, and the entry is quarantined.
+        The deadline's handler will then hit the same error, and the entry will be quarantined.
         """
         try:
             return self.is_current(entry)
@@ -405,31 +405,31 @@ class MarketState:
         return job.state in lifecycle.WAITING and self.wait_limit(job) == at_us
 
     def may_queue(self, job: job_pb.Job) -> bool:
-        """Return whether a job joins the queue at its time. Only a reservation or an operator's offer keeps it out."""
+        """Return whether a scheduled job can be queued when due. Only a reservation or an operator's offer stops it."""
         offer = self.offers.for_reservations.get(job.reservation.offer_id)
         is_kept = job.reservation.courier_id if offer is None else offer.intervention_decision_id
         return job.state == lifecycle.SCHEDULED and not is_kept
 
     def offered_jobs(self) -> list[str]:
-        """Return the ids of the jobs that have left the queue to wait for an answer, once for each of their offers."""
+        """Return the IDs of the jobs that have left the queue because they are on offer, once per open offer."""
         jobs = (self.jobs[job.job_id] for offer in self.offers.open.values() for job in offer.jobs)
         return [job.job_id for job in jobs if job.state == lifecycle.OFFERED and job.queue_time.seconds]
 
     def queue_time_us(self, job: job_pb.Job) -> int:
-        """Return when a scheduled job joins the queue, market time in microseconds."""
+        """Return the market time, in microseconds, at which a scheduled job joins the queue."""
         start_us = due_pickup_us(job)
         if has_ready_time(job) and not job.due_pickup_time.seconds:  # goods that are ready early cannot arrive early
             start_us = min(start_us, ready_us(job))
         return start_us - self.job_rules.lead_time_us
 
     def build_job_row(self, job_id: str) -> QueuedJob:
-        """Return the row with which a job takes part in a round."""
+        """Build the row that represents a job in a matching round."""
         return build_job_row(self.jobs[job_id], self.visits[job_id], self.job_rules, self.zones)
 
     def long_wait_us(self, job: job_pb.Job) -> int:
-        """Return when a queued job has waited too long, in market time, counted from its last entry into the queue.
+        """Return the market time at which a queued job has waited too long, measured from when it was last queued.
 
-        That is never before a matching round could serve it, nor while its client's windows allow it to wait.
+        This is never before a matching round could have served it, or while the client's time windows let it wait.
         """
         queued_us = timestamp_us(job.queue_time)
         latest_pickup_us = self.patience[job.job_id].until_us
@@ -438,11 +438,11 @@ class MarketState:
         )
 
     def wait_limit(self, job: job_pb.Job) -> int:
-        """Return when a queued job expires, in market time, or NEVER.
+        """Return the market time at which a queued job expires, or NEVER.
 
-        A job expires once nobody can meet its hard windows. A ride also expires when it has waited too long, but a
-        booked one not while it can arrive as promised. A delivery stays until a last offer can be answered, whether
-        or not there is one.
+        A job expires once its hard windows can no longer be met. A ride also expires when it has waited too long,
+        unless it is a booking that can still arrive as promised. A delivery gets enough extra time for a final offer
+        to be answered, whether or not one was made.
         """
         last_us = max(timestamp_us(job.queue_time), self.patience[job.job_id].last_chance_us)
         if job.kind == types_pb.JOB_KIND_RIDE:
@@ -456,13 +456,13 @@ class MarketState:
         return min(last_us + answer_us, NEVER)
 
     def push_wait_limit(self, job: job_pb.Job) -> None:
-        """Add the deadline at which a queued job expires, if it has one."""
+        """Schedule a queued job's expiry, unless it never expires."""
         at_us = self.wait_limit(job)
         if at_us != NEVER:
             self.due.push(at_us, Due.WAIT, job.job_id)
 
     def period_end(self, courier_id: str) -> int | None:
-        """Return when the courier's open pay period ends, market time in microseconds; None without one."""
+        """Return when the courier's open pay period ends (market time in microseconds), or None if there is none."""
         clock = self.clocks[courier_id]
         policy = self.policies_since(clock.period_policy)[0]
         if not clock.period_start_us or not floors.list_floors_settled_by(floors.PAY_PERIOD, policy):
@@ -474,7 +474,7 @@ class MarketState:
         return end_us
 
     def job_floors(self, job: job_pb.Job) -> list[floors.Terms]:
-        """Return the floors of all policies since a job was priced, with the rates of the day of its acceptance."""
+        """Return the per-job pay floors of all policies since a job was priced, at the rates on its acceptance date."""
         policy_floors = floors.list_floors_settled_by(floors.JOB, *self.policies_since(job.policy_version))
         at_us = timestamp_us(job.assign_time)
         # A floor without a kind (0) applies to all jobs.
@@ -482,7 +482,7 @@ class MarketState:
         return floors.list_terms_between(floors_for_kind, at_us, at_us, self.time_zone)
 
     def shift_floors(self, courier_id: str, now_us: int) -> list[floors.Terms]:
-        """Return the floors of all policies and days since a courier's shift began."""
+        """Return the per-shift pay floors for every policy and day since a courier's shift started."""
         policy_floors = floors.list_floors_settled_by(
             floors.SHIFT, *self.policies_since(self.clocks[courier_id].shift_policy)
         )
@@ -490,14 +490,14 @@ class MarketState:
         return floors.list_terms_between(policy_floors, online_us, now_us, self.time_zone)
 
     def period_floors(self, courier_id: str) -> list[floors.Terms]:
-        """Return the floors of all policies and days of a courier's open pay period."""
+        """Return the per-period pay floors for every policy and day in a courier's open pay period."""
         clock = self.clocks[courier_id]
         end_us = self.period_end(courier_id) or self.time_us
         policy_floors = floors.list_floors_settled_by(floors.PAY_PERIOD, *self.policies_since(clock.period_policy))
         return floors.list_terms_between(policy_floors, clock.period_start_us, end_us - 1, self.time_zone)
 
 
-# The class of each feature's state, by its field name in MarketState.
+# Each feature's state class, keyed by its field name in MarketState.
 FEATURES: dict[str, type[FeatureState]] = {
     name: kind
     for name, kind in get_type_hints(MarketState).items()

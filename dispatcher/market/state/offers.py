@@ -33,14 +33,14 @@ class ClosedOffer:
 
 @dataclass(slots=True, kw_only=True)
 class Offers(FeatureState):
-    """The offers of a market.
+    """A market's open and recently closed offers.
 
     Attributes:
-        open: The open offers for immediate work, by offer id.
-        for_reservations: The open offers to reserve a scheduled job, by offer id.
+        open: The open offers for immediate work, by offer ID.
+        for_reservations: The open offers to reserve a scheduled job, by offer ID.
         closed: The recently closed offers, oldest first. Unlike a dict, an OrderedDict stays fast when entries are
             deleted from the front.
-        exclusions: How long a job is withheld from a courier, by job id and courier id.
+        exclusions: How long a job is withheld from a courier, by job ID and courier ID.
     """
 
     open: dict[str, offer_pb.Offer] = field(default_factory=dict)

@@ -15,17 +15,17 @@ from dispatcher.market.state.feature import (
 from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1.snapshot_pb2 import MarketSnapshot
 
-# The start and the end, in market time.
+# (start, end) in market time.
 Period = tuple[int, int]
 
 
 @dataclass(slots=True, kw_only=True)
 class Outages(FeatureState):
-    """Downtime of the market.
+    """A record of the market's downtime.
 
     Attributes:
         recent: The outages, oldest first. Each is kept while jobs from that time can still be rated.
-        restore_gap: The period whose work was lost in the latest restore from a backup.
+        restore_gap: The period for which data was lost in the most recent restore from a backup.
     """
 
     recent: deque[Period] = field(default_factory=deque)

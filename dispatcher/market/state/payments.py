@@ -21,13 +21,13 @@ from gig.v1.snapshot_pb2 import MarketSnapshot
 
 @dataclass(slots=True, kw_only=True)
 class Payments(FeatureState):
-    """What the market needs to settle payments.
+    """The state needed to settle payments.
 
     Attributes:
-        balances: The open accounts, by person id.
-        adjustments: The pay adjustments that can still be corrected, by decision id, oldest first.
-        evidence: What positions have shown up to the last stop of each job in progress, by job id.
-        job_cells: The cells (``degree_cell``) in which jobs have been picked up.
+        balances: The open accounts, by person ID.
+        adjustments: The pay adjustments that can still be corrected, by decision ID, oldest first.
+        evidence: The GPS evidence for each job in progress, up to its most recent stop, by job ID.
+        job_cells: The cells (see ``degree_cell``) that contain the pickup of any job queued so far.
     """
 
     balances: OpenAccounts = field(default_factory=dict)

@@ -22,13 +22,13 @@ from gig.v1.snapshot_pb2 import MarketSnapshot
 
 @dataclass(slots=True, kw_only=True)
 class People(FeatureState):
-    """Per-person settings, by person id.
+    """Per-person settings, keyed by person ID.
 
     Attributes:
         profiles: The profiles, in the order in which they were first set.
         admissions: The couriers' admissions, in order of first admission.
-        own_limits: The limits that operators have set for a client.
-        client_tariffs: Every version of a client's own tariff, oldest first.
+        own_limits: The custom limits that operators have set for clients.
+        client_tariffs: Every version of each client's custom tariff, oldest first.
     """
 
     profiles: dict[str, people_pb.Profile] = field(default_factory=dict)
@@ -37,7 +37,7 @@ class People(FeatureState):
     client_tariffs: dict[str, list[transparency_pb.ClientTariff]] = field(default_factory=dict)
 
     def client_tariff(self, client_id: str) -> transparency_pb.ClientTariff:
-        """Return the present tariff of a client. It has no fares if those of the policy apply."""
+        """Return a client's current tariff. Its ``fares`` are empty if the policy's fares apply."""
         versions = self.client_tariffs.get(client_id)
         return versions[-1] if versions else transparency_pb.ClientTariff(client_id=client_id)
 

@@ -18,14 +18,14 @@ from gig.v1.snapshot_pb2 import MarketSnapshot
 
 @dataclass(slots=True, kw_only=True)
 class Planning(FeatureState):
-    """The plan after the last round.
+    """The planning state left by the most recent round.
 
     Attributes:
         runs: Each courier's itinerary of booked work, by courier number.
         next_search_us: The market time of the next search for a better plan.
         planned: The courier number for each job in these runs, and for each urgent job that the round held back.
-        proposals: The part of the plan that waits for an operator.
-        truncated: The jobs that the round had no time to compare with enough couriers. The next one starts with them.
+        proposals: The planned assignments that are awaiting an operator's decision.
+        truncated: Jobs for which the round ran out of time to evaluate enough couriers. The next round does them first.
     """
 
     runs: dict[int, events_pb.PlannedRun] = field(default_factory=dict)

@@ -59,8 +59,8 @@ class Parameters:
     """Frequently used policy values, converted once because reading a protobuf field is slow.
 
     Attributes:
-        surge_tick_us: The time between surge ticks, or None without surge.
-        min_wait_us: Two batch windows: one until the next round starts, and one for its result.
+        surge_tick_us: The interval between surge ticks, or None if surge is disabled.
+        min_wait_us: Two batch windows: one to wait for the next round to start, and one for its result.
     """
 
     score_rules: ScoreRules
@@ -73,7 +73,7 @@ class Parameters:
 
     @classmethod
     def from_policy(cls, policy: policy_pb.Policy) -> Self:
-        """Return the values of a policy."""
+        """Extract the parameters from a policy."""
         batch_window_us = duration_us(policy.matching.batch_window)
         return cls(
             score_rules=build_score_rules(policy.ratings),

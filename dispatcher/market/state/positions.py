@@ -18,12 +18,12 @@ from gig.v1 import events_pb2 as events_pb
 
 @dataclass(frozen=True, slots=True)
 class PositionDelta:
-    """Live positions that differ from those on the log, shape (n,) each, int64.
+    """Live positions that differ from the logged ones. Each array is int64 with shape (n,).
 
     Attributes:
-        numbers: The courier numbers, ascending.
+        numbers: The courier numbers, in ascending order.
         latitude_e7, longitude_e7: The positions, in fixed-point degrees.
-        in_ms: The milliseconds until each courier is there (where they can next turn). None if they are there now.
+        in_ms: Milliseconds until each courier reaches the position (their next chance to turn), or None if there now.
     """
 
     numbers: Ints
@@ -39,7 +39,7 @@ class PositionDelta:
 
     @classmethod
     def for_courier(cls, number: int, latitude: float, longitude: float) -> PositionDelta:
-        """Return a delta with the new position of one courier, given in degrees."""
+        """Return a delta with one courier's new position, given in degrees."""
         return cls(
             numbers=np.array([number], np.int64),
             latitude_e7=np.array([to_e7(latitude)], np.int64),
@@ -58,15 +58,15 @@ class PositionDelta:
 
 @dataclass(slots=True)
 class Phones:
-    """The data from couriers' phones, as evidence for decisions. Applying an event never reads it.
+    """Live data from couriers' phones, used as evidence in decisions. It is never read when applying events.
 
     Attributes:
-        trail: Returns the recent positions of a courier, by id.
-        positions_e7: Returns the newest latitudes and longitudes, by courier number.
-        seen: Returns the newest position of a courier with its time, by id, or None if there is none.
-        rough_fixes: By courier number, the newest fix that is too poor for dispatch but counts for pay.
-        away: By courier number, the start of a shift and for how long the courier was away in it, in microseconds.
-        counted_until_us: The market time up to which ``away`` is counted.
+        trail: Returns the recent positions for a courier ID.
+        positions_e7: Returns the latest latitudes and longitudes for an array of courier numbers.
+        seen: Returns the latest timestamped position for a courier ID, or None if there is none.
+        rough_fixes: The latest GPS fix that is too inaccurate for dispatch but counts for pay, by courier number.
+        away: The shift's start time and the time spent away during it, in microseconds, by courier number.
+        counted_until_us: The market time up to which ``away`` has been counted.
     """
 
     trail: Callable[[str], Sightings]
@@ -78,7 +78,7 @@ class Phones:
 
 
 def degree_cell(latitude: float, longitude: float) -> int:
-    """Return the number of the cell of one degree by one degree that contains a position."""
+    """Return the index of the 1° by 1° grid cell that contains a position."""
     return int(latitude // 1 % 360 * 360 + longitude // 1 % 360)
 
 
@@ -92,10 +92,10 @@ def area_cells(latitudes: Floats, longitudes: Floats) -> Ints:
 
 
 def decode_moved_numbers(body: events_pb.RoundSettled) -> Ints:
-    """Return the numbers of the couriers whose positions a round logs, ascending, shape (n,)."""
+    """Return the sorted numbers of the couriers whose positions are logged in a round's event, shape (n,)."""
     return to_int_column(body.moved_number_deltas).cumsum()
 
 
 def decode_moves_e7(body: events_pb.RoundSettled) -> Ints:
-    """Return how far each logged courier has moved: fixed-point degrees, shape (2, n), latitude first."""
+    """Return how far each logged courier has moved, in fixed-point degrees, shape (2, n), latitude first."""
     return np.array([body.moved_latitude_e7_deltas[:], body.moved_longitude_e7_deltas[:]], np.int64)

@@ -15,14 +15,14 @@ from gig.v1 import events_pb2 as events_pb
 
 @dataclass(frozen=True)
 class QuarantinedItems:
-    """Items that cannot be computed.
+    """The jobs, couriers and deadlines that are excluded from processing because they cause errors.
 
     Attributes:
-        jobs: The ids of jobs.
-        couriers: The numbers of couriers.
-        deadlines: The kind and the subject's id of each deadline.
-        stale: The numbers of couriers who are left out too, because their last position is too old. They do not count
-            as items.
+        jobs: The job IDs.
+        couriers: The courier numbers.
+        deadlines: The (kind, subject ID) of each deadline.
+        stale: The numbers of couriers who are also excluded, because their last position is too old. They do not count
+            as quarantined items.
     """
 
     jobs: frozenset[str] = frozenset()
@@ -32,7 +32,7 @@ class QuarantinedItems:
 
     @classmethod
     def from_round(cls, body: events_pb.RoundSettled) -> QuarantinedItems:
-        """Return what a round on the log had left out."""
+        """Return the items that a logged round excluded."""
         stale = np.cumsum(np.array(body.stale_number_deltas, np.int64)).tolist()
         return cls(frozenset(body.set_aside_job_ids), frozenset(body.set_aside_numbers), stale=frozenset(stale))
 
@@ -40,7 +40,7 @@ class QuarantinedItems:
         return bool(self.jobs or self.couriers or self.deadlines)
 
     def union(self, *others: QuarantinedItems) -> QuarantinedItems:
-        """Return these items together with the others."""
+        """Return the union of these items and ``others``."""
         return QuarantinedItems(
             self.jobs.union(*(other.jobs for other in others)),
             self.couriers.union(*(other.couriers for other in others)),
@@ -48,13 +48,13 @@ class QuarantinedItems:
         )
 
     def without(self, other: QuarantinedItems) -> QuarantinedItems:
-        """Return these items except for the others."""
+        """Return the items that are not in ``other``."""
         return QuarantinedItems(
             self.jobs - other.jobs, self.couriers - other.couriers, self.deadlines - other.deadlines
         )
 
     def split(self) -> list[QuarantinedItems]:
-        """Return each item alone, in a fixed order."""
+        """Split the items into single-item sets, in a deterministic order."""
         return [
             *(QuarantinedItems(jobs=frozenset({job_id})) for job_id in sorted(self.jobs)),
             *(QuarantinedItems(couriers=frozenset({number})) for number in sorted(self.couriers)),
@@ -62,21 +62,21 @@ class QuarantinedItems:
         ]
 
     def names_people(self) -> bool:
-        """Return whether an item is a courier, or a deadline of a person."""
+        """Return whether any item is a courier or a deadline whose subject is a person."""
         return bool(self.couriers) or any(kind in PERSON_DEADLINES for kind, _ in self.deadlines)
 
     @cached_property
     def absent(self) -> frozenset[int]:
-        """Return the numbers of all couriers who are left out."""
+        """The numbers of all excluded couriers, whether quarantined or stale."""
         return self.couriers | self.stale
 
     def filter_present(self, numbers: Ints) -> Ints:
-        """Return the numbers without the couriers who are left out, in the same order."""
+        """Return ``numbers`` without the excluded couriers, preserving the order."""
         if not self.absent:
             return numbers
         return numbers[~np.isin(numbers, list(self.absent))]
 
 
 NO_QUARANTINE = QuarantinedItems()
-# Receives the likely causes of an error, and the error.
+# Callback that receives the items suspected of causing an error, and the error itself.
 OnFailure = Callable[[QuarantinedItems, Exception], object]

@@ -23,13 +23,13 @@ from ratings.book import Rated, Rater, RatingBook
 
 @dataclass(slots=True, kw_only=True)
 class Ratings(FeatureState):
-    """The ratings of a market.
+    """A market's scores and hidden ratings.
 
     Attributes:
         of_couriers, of_clients: The scores, which include only released ratings.
-        hidden: The first rating of each job until its release, by job id. A large market has millions, so each is a
-            serialized ``RatingHidden``, which needs a tenth of the memory of a message.
-        given: (was hidden, market time) of each recently released rating, by (job id, rater), oldest first.
+        hidden: Each job's first rating until it is released, by job ID. A large market has millions, so each is stored
+            as a serialised ``RatingHidden``, which takes a tenth of the memory of a parsed message.
+        given: (was hidden, market time) for each recently released rating, by (job ID, rater), oldest first.
     """
 
     of_couriers: RatingBook = field(default_factory=RatingBook)
@@ -38,11 +38,11 @@ class Ratings(FeatureState):
     given: OrderedDict[tuple[str, job_pb.Actor.ValueType], tuple[bool, int]] = field(default_factory=OrderedDict)
 
     def get_book_by_rater(self, rater: job_pb.Actor.ValueType) -> RatingBook:
-        """Return the book that contains the ratings given by clients, or those given by couriers."""
+        """Return the book that stores ratings given by ``rater``, which is either a client or a courier."""
         return self.of_couriers if rater == job_pb.ACTOR_CLIENT else self.of_clients
 
     def hide(self, hidden: events_pb.RatingHidden) -> None:
-        """Store a rating until its release."""
+        """Store a hidden rating until it is released."""
         self.hidden[hidden.rating.job_id] = hidden.SerializeToString()
 
     def find_hidden(self, job_id: str) -> events_pb.RatingHidden | None:
@@ -79,7 +79,7 @@ class Ratings(FeatureState):
 
 
 def _save_book(book: RatingBook, saved: snapshot_pb.RatingBook) -> None:
-    """Fill an empty message in place, because a separate message for each of millions of people takes gigabytes."""
+    """Write directly into ``saved``, because building a separate message for millions of people takes gigabytes."""
     saved.sum = book.total
     saved.count = book.count
     for person_id in sorted(book.rated):

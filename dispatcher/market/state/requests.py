@@ -22,7 +22,7 @@ from gig.v1.snapshot_pb2 import MarketSnapshot
 
 
 class LoggedRequest(NamedTuple):
-    """The fields of a ``Request`` on the log, with the market time and sequence of the event that carries it."""
+    """The fields of a logged ``Request``, plus the market time and sequence number of its event."""
 
     digest: int
     subject_id: str
@@ -32,16 +32,16 @@ class LoggedRequest(NamedTuple):
 
 @dataclass(slots=True)
 class Requests(FeatureState):
-    """The recent requests, by hashed idempotency key, oldest first."""
+    """Recent requests, keyed by hashed idempotency key, oldest first."""
 
     by_key: OrderedDict[bytes, LoggedRequest] = field(default_factory=OrderedDict)
 
     def find_earlier(self, secret: bytes, request: RequestKey) -> LoggedRequest | None:
-        """Return the earlier call that this one repeats, or None.
+        """Return the original request if this one is a retry, or None otherwise.
 
         Raises:
-            RequestReused: The content differs.
-            WrongState: The caller has been erased since that call.
+            RequestReused: The idempotency key was already used with a different payload.
+            WrongState: The caller's data has been erased since the original request.
         """
         key = compute_idempotency_key(secret, request)
         if hash_erased_call(key.call_key, key.digest) in self.by_key:
@@ -68,13 +68,13 @@ class Requests(FeatureState):
         return requests
 
     def rename(self, _erased: Erased, touched: TouchedRecords) -> None:
-        """Replace requests by those of the rewritten log, in the same order. The person's requests get new keys."""
+        """Update the requests to match the rewritten log, keeping their order. The erased person's keys change."""
         records = list(self.by_key.items())
         self.by_key.clear()
 
         for key, record in records:
             rewritten = touched.requests.get(key)
-            if rewritten is None or rewritten.sequence != record.sequence:  # a key can be forgotten and used again
+            if rewritten is None or rewritten.sequence != record.sequence:  # an expired key can be reused
                 self.by_key[key] = record
             else:
                 request = events_pb.Request.FromString(rewritten.body)
@@ -83,11 +83,11 @@ class Requests(FeatureState):
 
 @dataclass(slots=True, kw_only=True)
 class Erasures(FeatureState):
-    """Requests to erase a person.
+    """Postponed and recently completed erasure requests.
 
     Attributes:
-        postponed: The requests that cannot be carried out yet, by person id.
-        completed: (events rewritten, market time) of each recent erasure, by pseudonym, oldest first.
+        postponed: Requests that cannot be carried out yet, keyed by person ID.
+        completed: (events rewritten, market time) for each recent erasure, keyed by pseudonym, oldest first.
     """
 
     postponed: dict[str, events_pb.ErasurePostponed] = field(default_factory=dict)

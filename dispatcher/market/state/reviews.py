@@ -18,11 +18,11 @@ from gig.v1.snapshot_pb2 import MarketSnapshot
 
 @dataclass(slots=True, kw_only=True)
 class Reviews(FeatureState):
-    """The reviews that are not decided yet, by review id.
+    """Undecided reviews, keyed by review ID.
 
     Attributes:
         open: The reviews, oldest first.
-        parties: The sorted ids of the people involved, who must not review the case.
+        parties: The sorted IDs of the people involved in each case, who may not review it.
     """
 
     open: dict[str, transparency_pb.Review] = field(default_factory=dict)

@@ -20,18 +20,18 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
 from matching.loads import Amounts
 
-# --- Rows of open jobs
+# --- Open jobs as rows
 
 ANY_VEHICLE = sum(1 << vehicle for vehicle in types_pb.VehicleType.values())
-# Number of vehicle types that a mask can hold.
+# The number of vehicle types that fit in a bit mask.
 VEHICLE_BITS = 63
 _NO_SKILLS: frozenset[str] = frozenset()
 
-# Bounds of times and limits: those of dispatcher.core.times, plus or minus two durations.
+# Valid ranges for times and limits. The time range is that of dispatcher.core.times, widened by two maximum durations.
 _TIME = (EARLIEST_US - 2 * MAX_DURATION_US, LATEST_US + 2 * MAX_DURATION_US)
 _LIMIT = (-NEVER, NEVER)
 _MASK = (0, 2**VEHICLE_BITS - 1)
-# Integer columns of QueuedJob, with their smallest and largest values.
+# The integer columns of QueuedJob, with their (minimum, maximum) values.
 INTEGER_COLUMNS: dict[str, tuple[int, int]] = {
     "waiting_since_us": _TIME,
     "ready_us": _TIME,
@@ -45,11 +45,11 @@ INTEGER_COLUMNS: dict[str, tuple[int, int]] = {
 
 
 class QueuedStop(NamedTuple):
-    """A stop of an open job. Times that do not exist are 0 or NEVER.
+    """One stop of an open job. Unset times are 0 or NEVER.
 
     Attributes:
-        service_s: The time from the arrival until the courier leaves; NaN where the travel model decides.
-        load: The amounts that the stop adds to the load of the vehicle.
+        service_s: The time from arrival to departure, or NaN to use the travel model's default.
+        load: The change in the vehicle's load at this stop.
     """
 
     latitude: float
@@ -62,18 +62,18 @@ class QueuedStop(NamedTuple):
 
 
 class QueuedJob(NamedTuple):
-    """An open job as a row of numbers. Times and limits that do not exist are NEVER.
+    """An open job encoded as a row of numbers. Unset times and limits are NEVER.
 
     Attributes:
-        latitude, longitude: The pickup, in degrees.
-        to_latitude, to_longitude: The drop-off, in degrees.
-        waiting_since_us: The start of the job's age.
-        ready_us: The earliest pickup.
-        ride_limit_us: The longest time between pickup and drop-off.
+        latitude, longitude: The pickup position, in degrees.
+        to_latitude, to_longitude: The drop-off position, in degrees.
+        waiting_since_us: The time from which the job's age is measured.
+        ready_us: The earliest pickup time.
+        ride_limit_us: The maximum time between pickup and drop-off.
         vehicles: A bit mask of the vehicle types that the job allows.
         load: The capacity that the job needs.
-        barred_vehicles: A bit mask of the vehicle types that a zone bars.
-        queue_zone: The index of the queue zone of the pickup, or -1.
+        barred_vehicles: A bit mask of the vehicle types that zones bar from any of the job's stops.
+        queue_zone: The index of the queue zone that contains the pickup, or -1.
     """
 
     latitude: float
@@ -96,7 +96,7 @@ class QueuedJob(NamedTuple):
 
 
 def build_job_row(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules, zones: ZoneSet) -> QueuedJob:
-    """Return the row of a job."""
+    """Encode a job as a ``QueuedJob`` row, including the zone columns."""
     row = build_row_without_zones(job, visits, rules)
     if not zones.zones:
         return row
@@ -111,7 +111,7 @@ def build_job_row(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules, zon
 
 
 def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[QueuedJob]:
-    """Return the rows with new columns for these zones. Other columns stay."""
+    """Return the rows with ``barred_vehicles`` and ``queue_zone`` recomputed for the given zones."""
     coordinates = np.array([row[:4] for row in rows], np.float64).reshape(-1, 4).T
     pickups = coordinates[:2]
     dropoffs = coordinates[2:]
@@ -127,7 +127,7 @@ def update_zone_columns(rows: Sequence[QueuedJob], zones: ZoneSet) -> list[Queue
 
 
 def _with_barred_stops(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
-    """Add to the row's barred vehicles those that zones bar from the stops between pickup and drop-off."""
+    """Return the row with the vehicle types barred from its intermediate stops added to ``barred_vehicles``."""
     barred = row.barred_vehicles
     for stop in row.stops[1:-1]:
         barred |= zones.find_barred_vehicles(stop.latitude, stop.longitude)
@@ -135,14 +135,14 @@ def _with_barred_stops(row: QueuedJob, zones: ZoneSet) -> QueuedJob:
 
 
 def build_row_without_zones(job: job_pb.Job, visits: Sequence[Visit], rules: JobRules) -> QueuedJob:
-    """Return the row of a job in a market without zones."""
+    """Encode a job as a ``QueuedJob`` row, ignoring zones."""
     first = visits[FIRST]
     last = visits[LAST]
     latest_pickup_us, pickup_due_us = stop_limits_us(job, rules, first)
-    # A parcel is ready before it is due.
+    # A parcel can be ready before its pickup is due.
     start_us = max(first.after_us, due_pickup_us(job)) if job.due_pickup_time.seconds else first.after_us
 
-    # The other columns describe a plain job fully, so it needs no list of stops.
+    # A plain job is fully described by the other columns, so it doesn't need a list of stops.
     has_service = first.service_us is not None or last.service_us is not None
     has_learned_stays = first.learned_us or last.learned_us
     has_windows = last.after_us or last.is_hard or pickup_due_us != NEVER
@@ -175,7 +175,7 @@ def _build_stops(job: job_pb.Job, rules: JobRules, visits: Sequence[Visit]) -> t
 
 
 def vehicle_mask(types: Iterable[int]) -> int:
-    """Return a mask with a bit for each vehicle type. Types outside the range of VEHICLE_BITS are ignored."""
+    """Return a bit mask of the given vehicle types, ignoring any outside ``range(VEHICLE_BITS)``."""
     mask = 0
     for vehicle in types:
         if 0 <= vehicle < VEHICLE_BITS:
@@ -185,20 +185,20 @@ def vehicle_mask(types: Iterable[int]) -> int:
 
 # --- Backoff
 
-# Limits the exponent, so that the power cannot overflow. By then, every wait has reached its maximum.
+# Caps the exponent to prevent overflow. Any backoff has reached its maximum by this step.
 MAX_BACKOFF_STEPS = 64
-# The shortest wait before a job is offered again to a courier from whom an operator has taken it.
+# The minimum delay before a job is offered again to a courier whom an operator unassigned from it.
 UNASSIGNED_BACKOFF_US = 300 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
 class Exclusion:
-    """A courier who is not offered a job for some time.
+    """A temporary block on offering a job to a particular courier.
 
     Attributes:
-        until_us: The end of the exclusion, in market time.
-        times: How often the courier has declined the job, not answered, or given it up.
-        unconfirmed: Whether, the last time, the courier did not confirm its assignment.
+        until_us: When the exclusion expires, in market time.
+        times: How many times the courier has declined, ignored or released the job.
+        unconfirmed: Whether the latest cause was the courier's failure to confirm the assignment.
     """
 
     until_us: int
@@ -207,7 +207,7 @@ class Exclusion:
 
 
 def next_exclusion(offers: policy_pb.OfferPolicy, previous: Exclusion | None, now_us: int) -> Exclusion:
-    """Return the exclusion after another refusal. ``previous`` is the exclusion so far, or None."""
+    """Return the exclusion that follows another refusal. ``previous`` is the existing exclusion, if any."""
     previous = previous or Exclusion(0, 0)
     times = previous.times + 1
     until_us = max(now_us + compute_backoff_us(offers, times), previous.until_us)
@@ -215,7 +215,7 @@ def next_exclusion(offers: policy_pb.OfferPolicy, previous: Exclusion | None, no
 
 
 def compute_backoff_us(offers: policy_pb.OfferPolicy, times: int) -> int:
-    """Return the wait in microseconds after this many refusals, 1 or more."""
+    """Return the backoff, in microseconds, after ``times`` refusals (at least 1)."""
     first_us = duration_us(offers.reoffer_after)
     backoff = offers.backoff
     if times <= 1:

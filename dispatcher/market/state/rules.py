@@ -19,7 +19,7 @@ from dispatcher.market.state.market import MarketState
 
 
 class Context(Drafts):
-    """The time of a decision, the events drafted so far, and what its Command knows besides the request."""
+    """A rule's context: the current time, the events drafted so far and the command's metadata."""
 
     def __init__(self, state: MarketState, now_us: int, command: Command) -> None:
         super().__init__(state, now_us)
@@ -38,7 +38,7 @@ RULES: dict[Kind, Callable[[MarketState, Any, Context], str]] = {}
 
 
 def decides(*kinds: Kind) -> Callable[[Rule], Rule]:
-    """Register a rule for a class of requests, or for kinds of intervention."""
+    """Return a decorator that registers a rule for the given request classes or intervention kinds."""
 
     def register(rule: Rule) -> Rule:
         assert RULES.keys().isdisjoint(kinds), f"another rule decides what {rule.__name__} does"

@@ -22,23 +22,23 @@ from gig.v1.snapshot_pb2 import MarketSnapshot
 
 @dataclass(slots=True)
 class SeriesBook(FeatureState):
-    """Active series, and those that ended lately."""
+    """Active and recently ended series."""
 
-    # In the order in which they were created
+    # In creation order
     by_id: dict[str, series_pb.JobSeries] = field(default_factory=dict)
     _ids_by_client: dict[str, dict[str, None]] = field(default_factory=dict)
-    # series id -> market time of the end, in order of time
+    # Series ID -> end time in market time, earliest first
     _end_times_us: dict[str, int] = field(default_factory=dict)
 
     def put(self, series: series_pb.JobSeries) -> None:
-        """Add a series, or replace its record."""
+        """Add or replace a series."""
         self.by_id[series.series_id] = series
         self._ids_by_client.setdefault(series.client_id, {})[series.series_id] = None
         if series.HasField("end_time"):
             self._end_times_us[series.series_id] = timestamp_us(series.end_time)
 
     def note_cancellation(self, series_id: str, job_id: str) -> None:
-        """Record that a job of a series was cancelled. The market forgets the job sooner than its pickup."""
+        """Mark a job's pickup as cancelled in its series, since the job may be evicted before the pickup time."""
         if series_id not in self.by_id:
             return
 
@@ -47,7 +47,7 @@ class SeriesBook(FeatureState):
                 pickup.outcome = series_pb.PICKUP_OUTCOME_CANCELLED
 
     def list_for_client(self, client_id: str) -> list[series_pb.JobSeries]:
-        """Return the series of a client, the oldest first."""
+        """Return a client's series, oldest first."""
         return [self.by_id[series_id] for series_id in self._ids_by_client.get(client_id, ())]
 
     def active(self) -> Iterator[series_pb.JobSeries]:
@@ -67,7 +67,7 @@ class SeriesBook(FeatureState):
             del self._ids_by_client[series.client_id]
 
     def drop_ended(self, before_us: int) -> int | None:
-        """Remove the series that ended before a time. Return when the next one ended, or None."""
+        """Remove series that ended before ``before_us``, and return the earliest remaining end time, or None."""
         while self._end_times_us:
             series_id, end_us = next(iter(self._end_times_us.items()))
             if end_us >= before_us:
@@ -93,9 +93,9 @@ class SeriesBook(FeatureState):
 
 
 def next_placement_us(series: series_pb.JobSeries, policy: policy_pb.Policy) -> int | None:
-    """Return when the next job of a series is placed, market time in microseconds, or None after the end.
+    """Return the market time at which to place a series' next job, or None if there are no more jobs.
 
-    This is a day before the pickup, or later if the policy does not accept jobs so far ahead.
+    This is a day before the pickup, or later if the policy doesn't allow booking that far ahead.
     """
     if not series.next_times:
         return None

@@ -28,10 +28,10 @@ from ratings.standing import NO_CONDUCT, Conduct, Level, StandingCause, Standing
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Account:
-    """The standing of a person, with the last decision about it.
+    """A person's standing and the latest decision about it.
 
     Attributes:
-        ratings_judged: How many of the person's ratings a human has already judged. Rules consider later ones only.
+        ratings_judged: How many of the person's ratings a human has already reviewed. Rules only consider later ones.
     """
 
     level: Level = Level.GOOD
@@ -64,23 +64,23 @@ class Account:
 
 
 def person_key(secret: bytes, person_id: str) -> bytes:
-    """Return the hash by which the market with this secret recognises the id of an erased person."""
+    """Return the keyed hash that lets a market recognise an erased person's ID without storing it."""
     return keyed_hash(secret, pack(("erased person", person_id)))
 
 
 @dataclass(slots=True)
 class FormerNames:
-    """The pseudonyms of erased people who had a sanction or a block. Both stay recorded under the pseudonym."""
+    """The pseudonyms of erased people who had a sanction or block, which remains recorded under the pseudonym."""
 
     # The market's secret, from which each person_key is derived
     secret: bytes = b""
-    # person_key -> pseudonyms, the oldest first
+    # person_key -> pseudonyms, oldest first
     by_key: dict[bytes, list[str]] = field(default_factory=dict)
-    # pseudonym -> id of the person, if they have been online since; follows from by_key and the couriers
+    # Pseudonym -> ID, for couriers who have been online since their erasure. Derived from by_key and the courier list.
     couriers: dict[str, str] = field(default_factory=dict)
 
     def add(self, key: bytes, pseudonym: str) -> None:
-        """Remember a pseudonym, once. An empty key stands for a person whom the market forgets."""
+        """Record a pseudonym, ignoring duplicates. An empty key means that the person is forgotten entirely."""
         if not key:
             return
 
@@ -89,21 +89,21 @@ class FormerNames:
             pseudonyms.append(pseudonym)
 
     def get_pseudonyms(self, person_id: str) -> list[str]:
-        """Return the pseudonyms of a person, the newest first."""
+        """Return a person's pseudonyms, newest first."""
         if not self.by_key:
             return []
         return self.by_key.get(person_key(self.secret, person_id), [])[::-1]
 
     def note_courier(self, courier_id: str) -> None:
-        """Note a courier, who may have been erased before."""
+        """Link a courier's ID to the pseudonyms from any earlier erasures."""
         self.couriers.update(dict.fromkeys(self.get_pseudonyms(courier_id), courier_id))
 
     def forget_courier(self, courier_id: str) -> None:
-        """Forget a courier who is erased again."""
+        """Unlink a courier's ID from their pseudonyms when they are erased again."""
         self.couriers = {pseudonym: name for pseudonym, name in self.couriers.items() if name != courier_id}
 
     def present_id(self, courier_id: str) -> str:
-        """Map the pseudonym of a courier who has returned to their id. Return every other id unchanged."""
+        """Map a returning courier's pseudonym to their current ID. Any other ID is returned unchanged."""
         return self.couriers.get(courier_id, courier_id)
 
 
@@ -112,12 +112,12 @@ GOOD_ACCOUNT = Account()
 
 @dataclass(slots=True, kw_only=True)
 class Standing(FeatureState):
-    """Account standing and blocked pairs. Both outlive an erasure, under the person's pseudonym.
+    """Account standing and blocked pairs. Both survive an erasure, under the person's pseudonym.
 
     Attributes:
-        accounts: The accounts, by person id.
-        findings: The findings of standing rules that await a decision, by person id.
-        blocked: The couriers who are never matched with a client, by client id.
+        accounts: Accounts, keyed by person ID.
+        findings: Standing rule findings that are awaiting a decision, keyed by person ID.
+        blocked: The couriers who must never be matched with a client, keyed by client ID.
     """
 
     accounts: dict[str, Account] = field(default_factory=dict)
@@ -126,7 +126,7 @@ class Standing(FeatureState):
     former_names: FormerNames = field(default_factory=FormerNames)
 
     def account(self, person_id: str) -> Account:
-        """Return the account of a person, with a standing that has outlived their erasure. The default is good."""
+        """Return a person's account, including any standing from before an erasure. Defaults to good standing."""
         own_account = self.accounts.get(person_id, GOOD_ACCOUNT)
         holder = self.find_holder(person_id)
         if holder == person_id:
@@ -134,14 +134,14 @@ class Standing(FeatureState):
         return replace(self.accounts[holder], conduct=own_account.conduct, ratings_judged=own_account.ratings_judged)
 
     def get_names(self, person_id: str) -> list[str]:
-        """Return the id of a person, and then the pseudonyms whose sanctions and blocks apply to them."""
+        """Return a person's ID, followed by the pseudonyms whose sanctions and blocks apply to them."""
         return [person_id, *self.former_names.get_pseudonyms(person_id)]
 
     def find_holder(self, person_id: str) -> str:
-        """Return the name under which a person's standing is recorded.
+        """Return the ID or pseudonym under which a person's standing is recorded.
 
-        Prefer a name with a restriction. Next comes the present id if it has a decision, and then a pseudonym whose
-        standing a human has set.
+        A restricted account takes priority, then the current ID if it has a decision, then a pseudonym whose standing
+        was set by a human.
         """
         if not self.former_names.by_key:
             return person_id
@@ -160,7 +160,7 @@ class Standing(FeatureState):
         return person_id
 
     def blocks_between(self, client_id: str, courier_id: str) -> list[tuple[str, str]]:
-        """Return the blocks between two people, as (client, courier) with the names under which they are recorded."""
+        """Return the blocks between two people as (client, courier) pairs, using the recorded IDs or pseudonyms."""
         blocks = []
         for client in self.get_names(client_id):
             if client in self.blocked:
@@ -168,7 +168,7 @@ class Standing(FeatureState):
         return blocks
 
     def blocked_couriers(self, client_id: str) -> list[str]:
-        """Return the couriers who are never matched with a client, sorted, as they were recorded."""
+        """Return the sorted IDs or pseudonyms of the couriers who must never be matched with a client."""
         if not self.blocked:
             return []
         return sorted({courier for name in self.get_names(client_id) for courier in self.blocked.get(name, ())})
@@ -268,17 +268,17 @@ check_same_members(StandingCause, policy_pb.StandingCause)
 
 
 def level_to_proto(level: Level) -> policy_pb.StandingLevel.ValueType:
-    """Return the protobuf value of a level."""
+    """Convert a standing level to its protobuf enum value."""
     return parse_enum_value(policy_pb.StandingLevel, level.name)
 
 
 def cause_from_proto(cause: policy_pb.StandingCause.ValueType) -> StandingCause:
-    """Return the cause of a protobuf value."""
+    """Convert a protobuf enum value to a ``StandingCause``."""
     return StandingCause[value_name(policy_pb.StandingCause, cause).upper()]
 
 
 def build_score_rules(policy: policy_pb.RatingPolicy) -> ScoreRules:
-    """Return how a policy turns ratings into scores."""
+    """Build a policy's rules for turning ratings into scores."""
     return ScoreRules(
         half_life_s=half_life_s(policy),
         prior_weight=policy.prior_weight,
@@ -290,7 +290,7 @@ def build_score_rules(policy: policy_pb.RatingPolicy) -> ScoreRules:
 
 
 def build_standing_rules(policy: policy_pb.StandingPolicy) -> tuple[StandingRule, ...]:
-    """Return the rules that a policy applies to the counts of an account."""
+    """Build the threshold rules that a policy applies to each account."""
     return tuple(
         StandingRule(row.name, cause_from_proto(row.cause), row.threshold, row.min_count, Level(row.level))
         for row in policy.rules

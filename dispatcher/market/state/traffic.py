@@ -79,6 +79,6 @@ class Traffic:
 
     @classmethod
     def restore(cls, saved: snapshot_pb.Traffic) -> Traffic:
-        """Return the estimator that ``save`` wrote."""
+        """Restore an estimator from a snapshot record written by ``save``."""
         legs = {row.courier_number: RecentLegs(tuple(row.ratios), timestamp_us(row.time)) for row in saved.legs}
         return cls(saved.factor, OrderedDict(legs))

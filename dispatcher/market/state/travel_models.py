@@ -11,19 +11,19 @@ from geo.travel.roads.model import OnRoads, Roads, by_profile, uses_roads
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import policy_pb2 as policy_pb
 
-# The speed of city traffic, in m/s. A road network has no single speed, so its times count as times at this one.
+# Typical city speed, in m/s. A road network has no single speed, so this is used as its reference speed.
 CITY_MPS: float = PROFILE_MPS.item(Profile.CAR)
 # The fallback for a policy with roads but no travel-time table, and for a market without a policy. 1.3 is the circuity.
 DEFAULT_STRAIGHT_LINE = StraightLine(1.3, (CITY_MPS,))
 
 
 def build_travel_model(policy: policy_pb.Policy, zone: tzinfo, roads: Roads | None = None) -> TravelTime:
-    """Return the model of a policy.
+    """Build the travel model that a policy specifies.
 
     Args:
-        policy: The policy.
+        policy: The market's policy.
         zone: The market's time zone.
-        roads: If given, they replace the straight line.
+        roads: Road travel times, which replace straight-line estimates if given.
     """
     travel = policy.travel
     if travel.utc_hours or not policy.time_zone:
@@ -49,11 +49,11 @@ def build_travel_model(policy: policy_pb.Policy, zone: tzinfo, roads: Roads | No
 
 
 class Vehicles:
-    """The routes and speeds of vehicles on a travel model. ``dispatcher.market.travel.speeds`` explains the rules.
+    """Vehicle routing profiles and speeds for a travel model. See ``dispatcher.market.travel.speeds`` for the rules.
 
     Attributes:
-        on_roads: The model by Profile; empty without roads.
-        default_mps: The policy's speed by type of vehicle.
+        on_roads: The travel model for each Profile. Empty if the model doesn't use roads.
+        default_mps: The policy's default speed for each vehicle type, in m/s.
     """
 
     def __init__(self, policy: policy_pb.TravelPolicy, travel: TravelTime) -> None:
@@ -63,7 +63,7 @@ class Vehicles:
         self.default_mps = {vehicle: row.speed_mps for vehicle, row in by_vehicle(policy.vehicle_speeds).items()}
 
     def model_mps(self, at_us: int) -> float:
-        """Return the speed for which the travel model gives its times, in m/s."""
+        """Return the speed that the travel model assumes, in m/s."""
         if isinstance(self._travel, StraightLine):
             return self._travel.speed(at_us / SECOND)
         if isinstance(self._travel, Planar):

@@ -28,21 +28,21 @@ from gig.v1.snapshot_pb2 import MarketSnapshot
 Rank = tuple[int, int]
 # Remove old departures once there are this many.
 PRUNE_THRESHOLD = 64
-# The reason for leaving a queue after which a courier's place is kept.
+# A courier who leaves a queue for this reason keeps their place.
 TOOK_JOB = "took a job"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QueuePlace:
-    """The place of a courier.
+    """A courier's place in a queue.
 
     Attributes:
-        joined_us: The market time of joining.
-        no_shows: The number of offers in a row without an answer.
-        ranks: The history of the rank, up to the departure with the number ``since``.
-        ticket: Orders the queue. It increases with each courier who joins the end.
-        since: The number of the first departure that ``ranks`` does not include.
-        declines: The number of offers of the zone's jobs that the courier has declined since joining.
+        joined_us: When the courier joined, in market time.
+        no_shows: The number of consecutive unanswered offers.
+        ranks: The courier's rank history before departure number ``since``.
+        ticket: The queue's sort key, which increases with each courier who joins at the back.
+        since: The number of the first departure that is not reflected in ``ranks``.
+        declines: How many offers for the zone's jobs the courier has declined since joining.
     """
 
     joined_us: int
@@ -55,9 +55,9 @@ class QueuePlace:
 
 @dataclass(frozen=True, slots=True)
 class Departure:
-    """A courier who left the queue. Couriers with a later ticket, who had joined by then, moved up.
+    """A courier's departure from the queue, which moves up everyone then queued with a later ticket.
 
-    With ``is_return``, the courier got their place back instead, and the others moved down.
+    If ``is_return`` is set, the courier regained their place instead, and those behind them moved down.
     """
 
     number: int
@@ -68,10 +68,10 @@ class Departure:
 
 @dataclass(slots=True, kw_only=True)
 class ZoneQueue:
-    """The places of the couriers in a queue, by courier id, in the order of rank."""
+    """The couriers' places in one zone's queue, keyed by courier ID, in rank order."""
 
     _places: dict[str, QueuePlace] = field(default_factory=dict)
-    # Tickets of all places, in order.
+    # The tickets of all queued couriers, sorted.
     _tickets: list[int] = field(default_factory=list)
     _departures: list[Departure] = field(default_factory=list)
     _next_departure: int = 0
@@ -90,7 +90,7 @@ class ZoneQueue:
         return self._places[courier_id]
 
     def rank(self, courier_id: str) -> int:
-        """Return how many couriers are ahead."""
+        """Return how many couriers are ahead of this one."""
         return self.count_ahead(self._places[courier_id].ticket)
 
     def count_ahead(self, ticket: int) -> int:
@@ -98,7 +98,7 @@ class ZoneQueue:
         return bisect_left(self._tickets, ticket)
 
     def ranks(self, courier_id: str) -> list[Rank]:
-        """Return the history of the courier's rank; the current rank is last."""
+        """Return a courier's rank history, ending with their current rank."""
         place = self._places[courier_id]
         ranks = list(place.ranks)
         for departure in self._departures[self._find_departure_index(place.since) :]:
@@ -107,7 +107,7 @@ class ZoneQueue:
         return ranks
 
     def join(self, courier_id: str, now_us: int, ticket: int) -> None:
-        """Add a courier behind those with an earlier ticket, at a market time in microseconds."""
+        """Insert a courier behind everyone with an earlier ticket. ``now_us`` is the market time."""
         rank = self.count_ahead(ticket)
         self._move_those_behind(ticket, now_us, is_return=True)
 
@@ -119,7 +119,7 @@ class ZoneQueue:
             self._places = dict(sorted(self._places.items(), key=lambda item: item[1].ticket))
 
     def leave(self, courier_id: str, now_us: int) -> None:
-        """Remove a courier. Everybody behind moves up."""
+        """Remove a courier, moving up everyone behind them."""
         ticket = self._places.pop(courier_id).ticket
         del self._tickets[self.count_ahead(ticket)]
         self._move_those_behind(ticket, now_us, is_return=False)
@@ -136,18 +136,18 @@ class ZoneQueue:
             self._prune_at = max(PRUNE_THRESHOLD, 2 * len(self._departures))
 
     def record_answer(self, courier_id: str, *, silent: bool = False, declined: bool = False) -> None:
-        """Count an offer that was not answered (``silent``) or declined. Any answer resets the count of no-shows."""
+        """Count an unanswered (``silent``) or declined offer. Any answer resets the no-show count."""
         place = self._places[courier_id]
         no_shows = place.no_shows + 1 if silent else 0
         declines = place.declines + 1 if declined else place.declines
         self._places[courier_id] = replace(place, no_shows=no_shows, declines=declines)
 
     def rename(self, erased: Erased) -> None:
-        """Replace the id of an erased courier by the pseudonym."""
+        """Replace an erased courier's ID with their pseudonym."""
         self._places = {erased.rename(courier_id): place for courier_id, place in self._places.items()}
 
     def save_places(self) -> dict[str, QueuePlace]:
-        """Return the places in order, with the numbers that ``save_departures`` gives the departures."""
+        """Return the places in order, with ``since`` renumbered to match ``save_departures``."""
         numbers = [departure.number for departure in self._find_needed_departures()]
         return {
             courier_id: replace(place, since=bisect_left(numbers, place.since))
@@ -155,12 +155,12 @@ class ZoneQueue:
         }
 
     def save_departures(self) -> list[Departure]:
-        """Return the departures that are still needed, with numbers that count from zero."""
+        """Return the departures that are still needed, renumbered from zero."""
         return [replace(departure, number=number) for number, departure in enumerate(self._find_needed_departures())]
 
     @classmethod
     def restore(cls, places: dict[str, QueuePlace], departures: list[Departure]) -> ZoneQueue:
-        """Return the queue that ``save_places`` and ``save_departures`` describe."""
+        """Rebuild a queue from the output of ``save_places`` and ``save_departures``."""
         return cls(
             _places=places,
             _tickets=[place.ticket for place in places.values()],
@@ -174,7 +174,7 @@ class ZoneQueue:
 
     def _find_needed_departures(self) -> list[Departure]:
         """Return the departures that changed the rank of a courier who is still in the queue."""
-        # For each rank, the first departure that counts for the courier there or for one behind.
+        # For each rank, the earliest departure that affects that courier or anyone behind them.
         since = list(accumulate((place.since for place in reversed(self._places.values())), min))[::-1]
 
         departures = []
@@ -187,11 +187,11 @@ class ZoneQueue:
 
 @dataclass(slots=True, kw_only=True)
 class ZoneQueues(FeatureState):
-    """The queues of all zones.
+    """The courier queues for all zones.
 
     Attributes:
-        by_zone: The queues, by zone name.
-        zone_of: The zone in which each queued courier waits, by courier id.
+        by_zone: The queues, keyed by zone name.
+        zone_of: The zone in which each queued courier is waiting, keyed by courier ID.
     """
 
     by_zone: dict[str, ZoneQueue] = field(default_factory=dict)
@@ -243,10 +243,10 @@ def _save_departures(zone: str, queue: ZoneQueue) -> list[snapshot_pb.QueueDepar
 def _restore_queues(
     members: Iterable[snapshot_pb.QueueMember], departures: Iterable[snapshot_pb.QueueDeparture]
 ) -> dict[str, ZoneQueue]:
-    """Return the queue of each zone.
+    """Rebuild each zone's queue from a snapshot.
 
-    A snapshot of version 0.3.0 has no tickets. Its places get odd ones and its departures even ones, so a departure
-    sorts just before the first courier behind it. All of them are below the sequence of the next event.
+    Snapshots from version 0.3.0 have no tickets, so places are given odd tickets and departures even ones. A departure
+    then sorts just before the first courier behind it, and every ticket is below the next event's sequence number.
     """
     places: dict[str, dict[str, QueuePlace]] = {}
     for member in members:
@@ -274,7 +274,7 @@ def _restore_queues(
 
 
 def build_queue_place(zone: str, courier_id: str, queue: ZoneQueue) -> courier_pb.QueuePlace:
-    """Return a courier's place as a message, with the history of the rank."""
+    """Build a ``QueuePlace`` message for a courier, including their rank history."""
     place = queue[courier_id]
     return courier_pb.QueuePlace(
         zone=zone,

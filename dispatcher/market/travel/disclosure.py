@@ -24,20 +24,20 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import tracking_pb2 as tracking_pb
 from matching.problem import Couriers
 
-# The decimals of a degree that positions keep: about 10 m.
+# Decimal places kept in a normal position, for a precision of about 10 m.
 DECIMALS = 4
-# The decimals that coarse positions keep: about 1 km.
+# Decimal places kept in a coarse position, for a precision of about 1 km.
 COARSE_DECIMALS = 2
-# The largest error, in metres, of a position that is rounded to whole degrees.
+# The maximum error, in metres, from rounding a position to whole degrees.
 DEGREE_ERROR_M = 78_700
-# Clients see a coarse position until the courier is at least this far from somebody else's address, in metres.
+# Clients see a coarse position until the courier is at least this many metres from someone else's address.
 LEFT_STOP_M = 200.0
 # Multiples of these steps fill a square evenly: 1/p and 1/p², where p is the plastic number (the R2 sequence).
 SCATTER_STEPS = (0.75488, 0.56984)
 
 
 class DisclosedPosition(NamedTuple):
-    """A position that a client may know, and its largest error in metres."""
+    """A position that can be shown to a client, with its maximum error in metres."""
 
     point: Point
     error_m: int
@@ -47,18 +47,18 @@ class DisclosedPosition(NamedTuple):
 def disclose_position(
     state: MarketState, courier_id: str, job_id: str, here: Point, *, is_next: bool
 ) -> DisclosedPosition:
-    """Return the position of a courier as the client of a job may know it.
+    """Return a courier's position, rounded to the precision that a job's client is allowed to see.
 
     The position is coarse near the courier's home, and near their previous stop unless it belongs to this job.
 
     Args:
-        state: The market's state.
-        courier_id: The courier.
-        job_id: The client's job.
+        state: The market state.
+        courier_id: The courier's ID.
+        job_id: The ID of the client's job.
         here: The courier's exact position.
-        is_next: Whether the courier's next stop belongs to this job. Otherwise the position is always coarse.
+        is_next: Whether the courier's next stop belongs to this job. If not, the position is always coarse.
     """
-    if state.policy.travel.HasField("planar"):  # the plane of a benchmark has no homes
+    if state.policy.travel.HasField("planar"):  # planar benchmark instances have no homes to protect
         return DisclosedPosition(here, 0, is_coarse=False)
 
     last_stop = state.clocks[courier_id].position
@@ -71,13 +71,13 @@ def disclose_position(
 
 
 def disclose_to_client(state: MarketState, job: job_pb.Job, update: PositionUpdate | None) -> PositionUpdate | None:
-    """Return the newest position of a job's courier as its client may know it, or None if nobody holds the job."""
+    """Return the courier's latest position as shown to the job's client, or None if the job has no active courier."""
     if job.state not in lifecycle.HELD:
         return None
 
     job_id = job.job_id
     courier = state.couriers[job.courier_id]
-    # Between two shifts, the courier has no next stop, and may be at home.
+    # A courier who is between shifts has no next stop and may be at home.
     is_next = bool(courier.plan) and courier.plan[0].job_id == job_id and not job.kept.keeper
     here = to_point(state.last_position(courier.courier_id, update))
     if update is None:
@@ -92,10 +92,10 @@ def disclose_to_client(state: MarketState, job: job_pb.Job, update: PositionUpda
 def disclose_to_recipient(
     state: MarketState, job: job_pb.Job, client_view: job_pb.JobCourier
 ) -> tracking_pb.TrackedCourier:
-    """Reduce the client's view of a courier to what the person at the job's drop-off may know.
+    """Restrict the client's view of a courier to what the job's recipient is allowed to see.
 
-    The pickup and the other stops are other people's addresses, so the position is also coarse before and near them.
-    The same holds near the place that the courier has left last, which can belong to another job.
+    The pickup and intermediate stops are other people's addresses, so the position is coarse until the courier is well
+    clear of them all. It is also coarse near the courier's previous stop, which may belong to another job.
     """
     view = tracking_pb.TrackedCourier(
         display_name=client_view.display_name,
@@ -130,7 +130,7 @@ def disclose_to_recipient(
 
 
 def without_offers(state: MarketState) -> MarketState:
-    """Return a view of the state in which offered jobs wait, and their couriers have no offer. Do not change it."""
+    """Return a read-only view of the state without open offers, so that offered jobs are back in the queue."""
     if not state.offers.open:
         return state
 
@@ -147,7 +147,7 @@ def without_offers(state: MarketState) -> MarketState:
 
 
 def without_matching(state: MarketState) -> MarketState:
-    """Return a view without offers, declines, planned jobs and queues of zones, which follow from exact positions."""
+    """Return a view without offers, exclusions, planned jobs or zone queues, all of which depend on exact positions."""
     view = copy(without_offers(state))
     view.offers = replace(state.offers, exclusions={})
     view.planning = replace(state.planning, planned={}, truncated=())
@@ -156,10 +156,10 @@ def without_matching(state: MarketState) -> MarketState:
 
 
 def scatter_e7(number: Whole, latitude_e7: Whole, longitude_e7: Whole) -> tuple[Whole, Whole]:
-    """Move couriers to a point in their coarse cell that depends only on their number. Takes scalars or arrays.
+    """Move each courier to a point within their coarse cell, chosen using only the courier number.
 
-    Use it to count couriers on another grid. Some cells of that grid contain no centre of a coarse cell, and would
-    always seem empty. Positions are in fixed-point degrees.
+    Use this when counting couriers on a different grid, where cells that contain no coarse cell centre would otherwise
+    always appear empty. Positions are in fixed-point degrees, and the arguments can be scalars or arrays.
     """
     side = E7 // 10**COARSE_DECIMALS
     half_side = side // 2
@@ -173,7 +173,7 @@ def scatter_e7(number: Whole, latitude_e7: Whole, longitude_e7: Whole) -> tuple[
 
 
 def disclose_to_anyone(state: MarketState, positions: PositionDelta) -> PositionDelta:
-    """Return the coarse positions of all couriers online, for a client whose job none of them has accepted."""
+    """Return the coarse positions of all online couriers, for a client whose job has not been accepted yet."""
     if state.policy.travel.HasField("planar"):
         return positions
 
@@ -187,7 +187,7 @@ def disclose_to_anyone(state: MarketState, positions: PositionDelta) -> Position
 
 
 def coarsen_couriers(state: MarketState, couriers: Couriers) -> Couriers:
-    """Return the couriers of a matching problem with coarse positions, destinations and reserved pickups."""
+    """Return a matching problem's couriers with their positions, destinations and reserved pickups coarsened."""
     if state.policy.travel.HasField("planar"):
         return couriers
 
@@ -203,7 +203,7 @@ def coarsen_couriers(state: MarketState, couriers: Couriers) -> Couriers:
 
 
 def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:
-    """Return whether a courier is near the place where their shift began, or near their destination."""
+    """Return whether a courier is near their destination or the place where their shift started."""
     columns = state.columns
     number = state.courier_index[courier_id]
     start_latitude_e7 = columns.start_latitude_e7.item(number)
@@ -219,9 +219,9 @@ def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:
 
 
 def _is_near(secret_place: Point, here: Point, metres: float) -> bool:
-    """Return whether a position may be within some metres of a secret place, judging by that place's coarse position.
+    """Return whether a position could be within ``metres`` of a private location, using only its rounded coordinates.
 
-    With the exact place as the centre, a client could find it from the circle in which positions turn coarse.
+    Otherwise, a client could locate it as the centre of the circle in which positions become coarse.
     """
     centre = _round_point(to_e7(secret_place[0]), to_e7(secret_place[1]), START_DECIMALS)
     return scalar_great_circle_m(*centre, *here) <= metres + _error_m(START_DECIMALS)
@@ -232,5 +232,5 @@ def _round_point(latitude_e7: int, longitude_e7: int, decimals: int) -> Point:
 
 
 def _error_m(decimals: int) -> int:
-    """Return the largest error of a position that is rounded to decimals of a degree, in metres."""
+    """Return the maximum error, in metres, from rounding a position to ``decimals`` decimal places."""
     return ceil(DEGREE_ERROR_M * 10.0**-decimals)

@@ -26,9 +26,9 @@ _LEG_ENDS = _EARLY_ENDS | {"courier_arrived", "job_picked_up", "stop_reported", 
 
 
 def mark_legs(state: MarketState, events: list[Event], live: Live | None = None) -> None:
-    """Mark the drafted steps that end a leg.
+    """Mark the draft events that end a leg.
 
-    If a courier's only job ends early, no stop follows. That leg ends at the phone's position, which the log lacks.
+    If a courier's only job ends early, there is no next stop, so the leg ends at their live (unlogged) GPS position.
     """
     steps = []
     for event in events:
@@ -44,7 +44,7 @@ def mark_legs(state: MarketState, events: list[Event], live: Live | None = None)
 
 
 def _end_leg_at_phone(state: MarketState, event: Event, kind: str, live: Live) -> None:
-    """Measure the leg of a courier's only job up to the phone's position, if that position belongs to the leg."""
+    """Measure the leg up to the latest GPS fix, if this is the courier's only job and the fix is from this leg."""
     body = getattr(event, kind)
     if body.courier_id not in state.couriers:
         return
@@ -69,7 +69,7 @@ def _end_leg_at_phone(state: MarketState, event: Event, kind: str, live: Live) -
 
 
 def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end: Point, at_us: int) -> None:
-    """Count the leg to ``end``, reached at ``at_us``. A position from before the last counted one adds nothing."""
+    """Record the leg to ``end``, reached at ``at_us``. Positions older than the last counted one add no distance."""
     clock = state.clocks[courier.courier_id]
     share = event.driven.progress_basis_points / BASIS_POINTS
     if share:  # the job ended between two stops, so interpolate where the courier was
@@ -83,7 +83,7 @@ def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end
         end = clock.position
         at_us = clock.position_us
 
-    # An event of an earlier version has no leg, and must stay as it is.
+    # Events written by earlier versions have no ``driven`` field and must not be modified.
     leg = event.driven if event.HasField("driven") else events_pb.DrivenLeg()
     if courier.job_ids and not leg.HasField("metres"):
         job_id = ""
@@ -97,9 +97,9 @@ def count_leg(state: MarketState, event: Event, courier: courier_pb.Courier, end
 
 
 def count_leg_so_far(state: MarketState, event: Event, courier: courier_pb.Courier, confirmed_us: int = 0) -> None:
-    """Count the leg to the last position on the log, before the courier's jobs change.
+    """Record the leg up to the courier's last logged position, before their jobs change.
 
-    Pass ``confirmed_us`` if the courier was still there at a later time.
+    Pass ``confirmed_us`` if the courier is known to have still been there at a later time.
     """
     number = state.courier_index[courier.courier_id]
     columns = state.columns
@@ -108,7 +108,7 @@ def count_leg_so_far(state: MarketState, event: Event, courier: courier_pb.Couri
 
 
 def _get_next_point(state: MarketState, courier: courier_pb.Courier) -> Point:
-    """Return the next stop of a courier's plan, or their last counted position if no stop is left."""
+    """Return the position of a courier's next stop, or their last counted position if the plan is empty."""
     if not courier.plan:
         return state.clocks[courier.courier_id].position
 
@@ -119,7 +119,7 @@ def _get_next_point(state: MarketState, courier: courier_pb.Courier) -> Point:
 def _fill_leg(
     state: MarketState, courier: courier_pb.Courier, end: Point, leg: events_pb.DrivenLeg, job_id: str = ""
 ) -> None:
-    """Fill in the leg to ``end``. It leads over the stops of a job that have just been served without a report."""
+    """Measure the leg to ``end``, via any of the job's stops that were just served without being reported."""
     here = state.clocks[courier.courier_id].position
     plan = courier.plan[:]
     to_collect = {stop.job_id for stop in plan if stop.purpose in (PICKUP, HANDOVER)}

@@ -21,7 +21,7 @@ from dispatcher.market.state.arrivals import EstimateInputs
 from dispatcher.market.state.market import MarketState
 from gig.v1 import job_pb2 as job_pb
 
-# The range of an estimate leaves out this share of the arrivals at each end.
+# The share of arrivals that falls in each tail, outside the prediction interval.
 TAIL_SHARE = 0.1
 
 
@@ -30,7 +30,7 @@ def _build_inputs(state: MarketState, job: job_pb.Job, queued_us: int) -> Estima
     if trip.times[FIRST].begun_us < queued_us:
         trip = build_trip(job, state.job_rules, queued_us)
 
-    # Leave the waits for time windows out of the trip, because the courier could start that much later.
+    # Exclude waits for time windows from the trip, because the courier could start that much later.
     direct_us = trip.times[LAST].begun_us
     return EstimateInputs(trip.visits[FIRST].point, queued_us, direct_us - trip.ride_us, direct_us)
 
@@ -59,7 +59,7 @@ def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
         early_us = inputs.direct_us
         median_us = inputs.direct_us + min(late_us - inputs.direct_us, PARCEL_SPARE_US) // 3
     elif deadline_us(job) == NEVER:
-        # Without a deadline from the client, matching aims at this promise. A direct trip must be able to keep it.
+        # If the client set no deadline, matching targets this promise, so a direct trip must be able to meet it.
         promise_us = max(promise_us, inputs.direct_us, latest_direct_arrival_us(job, state.job_rules, trip))
 
         # With ``promise.keep``, matching rejects shared trips that would be late. The estimator would then see only
@@ -75,7 +75,7 @@ def estimate_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     max_us = max(trip.visits[LAST].closes_us, inputs.direct_us)
     for field, at_us in zip(_get_arrival_fields(job), (early_us, median_us, late_us, promise_us), strict=True):
         clamped_us = min(max(at_us, min_us), max_us)
-        set_time(field, -(-clamped_us // SECOND) * SECOND)  # rounded up to a second
+        set_time(field, -(-clamped_us // SECOND) * SECOND)  # round up to a whole second
 
 
 def _get_arrival_fields(job: job_pb.Job) -> tuple[Timestamp, ...]:
@@ -84,7 +84,7 @@ def _get_arrival_fields(job: job_pb.Job) -> tuple[Timestamp, ...]:
 
 
 def move_arrival(state: MarketState, job: job_pb.Job, changed_job: job_pb.Job, now_us: int) -> None:
-    """Move the estimate of a changed job by as much as the change moves its direct arrival."""
+    """Shift a changed job's estimate by the change in its direct arrival time."""
     if not job.HasField("arrival"):
         return
 
@@ -113,7 +113,7 @@ def reported_delay_us(state: MarketState, job: job_pb.Job) -> int:
 
 
 def follow_ready_time(state: MarketState, job: job_pb.Job, earlier_delay_us: int) -> None:
-    """Shift the median and the range after the job's ready time has changed. The promise stays.
+    """Shift the median and prediction interval, but not the promise, after a job's ready time changes.
 
     ``earlier_delay_us`` is the result of ``reported_delay_us`` before the change, which the estimate already includes.
     """
@@ -134,7 +134,7 @@ def _unshifted_median_us(state: MarketState, job: job_pb.Job) -> int:
 
 
 def track_arrival(state: MarketState, job: job_pb.Job) -> None:
-    """Start to track a job that joins the queue, in order to learn from its arrival. Parcels are not tracked."""
+    """Start tracking a newly queued job so that the estimator can learn from its arrival. Parcels are not tracked."""
     if job.HasField("arrival") and job.goods != PARCEL and job.job_id not in state.learned.arrivals.open:
         state.learned.arrivals.begin(
             job.job_id, _build_inputs(state, job, state.time_us), _unshifted_median_us(state, job)
@@ -142,14 +142,14 @@ def track_arrival(state: MarketState, job: job_pb.Job) -> None:
 
 
 def learn_arrival(state: MarketState, job: job_pb.Job) -> None:
-    """Stop tracking an ended job. Learn from it if its courier has completed the trip that was estimated."""
+    """Stop tracking a job that has ended, and train the estimator on it if the courier completed the original trip."""
     tracked_job = state.learned.arrivals.open.get(job.job_id)
     if tracked_job is None:
         return
 
     arrived_us = None
     is_delivered = lifecycle.is_completed_by_courier(job)
-    # If the medians differ, the job has changed since it was queued, so its arrival does not test that estimate.
+    # If the medians differ, the job changed after it was queued, so its arrival can't be used to score the estimate.
     if is_delivered and tracked_job.median_us == _unshifted_median_us(state, job):
         arrived_us = timestamp_us(job.end_time)
     state.learned.arrivals.end(job.job_id, state.time_us, arrived_us)

@@ -29,11 +29,11 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 
-# ETAs are no more exact than this.
+# ETAs are rounded to this step.
 ETA_STEP_US = 10 * SECOND
-# A time this far in the future counts as unknown: the stop has no route.
+# An ETA this far in the future means that the stop is unreachable, and is treated as unknown.
 MAX_ETA_US = 366 * 86_400 * SECOND
-# Shorter legs say more about parking and the timing of reports than about traffic.
+# Shorter legs are dominated by parking and reporting delays rather than by traffic.
 MIN_TRAFFIC_LEG_S = 120.0
 
 
@@ -47,16 +47,16 @@ def compute_etas_us(
     *,
     there_us: int = 0,
 ) -> list[int]:
-    """Return when each stop is served if the courier gets no more jobs, market time in microseconds.
+    """Return each stop's ETA in market time (microseconds), assuming that the courier is given no more jobs.
 
     Args:
-        state: The market's state.
-        courier_id: The courier who makes the stops.
+        state: The market state.
+        courier_id: The ID of the courier making the stops.
         stops: The stops, in order.
-        legs_us: The time to each stop at the courier's nominal pace.
-        leaves_us: When the courier is where the first leg begins.
-        now_us: The market time.
-        there_us: Since when positions show the courier at the first stop, or 0. Used if no arrival was reported.
+        legs_us: The travel time to each stop at the courier's nominal pace.
+        leaves_us: When the courier starts the first leg.
+        now_us: The current market time.
+        there_us: When the courier reached the first stop according to GPS, or 0. Used if no arrival was reported.
     """
     visits = [estimate_visit(state, visit, now_us, ends_plan=visit is stops[LAST]) for visit in stops]
     for index in range(1, len(stops)):  # consecutive parcel stops at one address share one setup time
@@ -70,7 +70,7 @@ def compute_etas_us(
     if stops:
         arrived_us = plans.arrived_us(state, stops[0].key) or there_us
     if arrived_us:
-        # The time since the arrival counts towards the stop's service.
+        # Time already spent at the stop counts towards its service time.
         visit = visits[0]
         served_for_us = now_us - max(arrived_us + visit.setup_us, stops[0].after_us)
         visits[0] = visit._replace(stay_us=max(visit.stay_us - max(served_for_us, 0), 0))
@@ -89,13 +89,13 @@ def _estimate_leg_us(state: MarketState, leg_us: int, traffic_factor: float) -> 
 def add_later_jobs_delay(
     state: MarketState, times: Mapping[StopKey, int], slack_s: int, now_us: int
 ) -> dict[StopKey, int]:
-    """Return when the stops of a job are served, plus the usual delay from jobs that the courier gets later.
+    """Return a job's ETAs with the expected delay from jobs that the courier is given later.
 
     Args:
-        state: The market's state.
-        times: When the stops are served without later jobs.
-        slack_s: By how much later jobs can delay the job; see ``compute_spare_s``.
-        now_us: The market time.
+        state: The market state.
+        times: The ETA for each stop, assuming no later jobs.
+        slack_s: The most that later jobs can delay this one; see ``compute_spare_s``.
+        now_us: The current market time.
     """
     delayed_times = {}
     for stop, eta_us in times.items():
@@ -105,34 +105,34 @@ def add_later_jobs_delay(
 
 
 def _get_delay_kind(stop: StopKey) -> job_pb.StopPurpose.ValueType:
-    """Return the kind of stop whose delays apply: stops after the pickup are delayed like drop-offs."""
+    """Return the category used for a stop's delay statistics. Every stop after the pickup counts as a drop-off."""
     return job_pb.STOP_PURPOSE_PICKUP if stop.purpose == PICKUP else job_pb.STOP_PURPOSE_DROPOFF
 
 
 def compute_spare_s(job: job_pb.Job, dropoff_us: int) -> int:
-    """Return the seconds by which later jobs can delay a job before it is later than promised."""
+    """Return a job's slack: how many seconds later jobs can delay it without breaking its promise."""
     return min(max(promise_us(job) - dropoff_us, 0) // SECOND, MAX_SPARE_S)
 
 
 def compute_departure_us(state: MarketState, courier: courier_pb.Courier, position_us: int) -> int:
-    """Return when a courier starts for the next stop from the position that they had at ``position_us``."""
+    """Return when a courier sets off for their next stop from the position recorded at ``position_us``."""
     return max(position_us, state.clocks[courier.courier_id].counted_until_us)
 
 
 def eta_to_timestamp(eta_us: int, now_us: int) -> Timestamp | None:
-    """Return an ETA as a message, or None for a stop without a route, which is infinitely far."""
+    """Convert an ETA to a ``Timestamp``, or return None if the stop is unreachable."""
     return timestamp(eta_us) if eta_us - now_us < MAX_ETA_US else None
 
 
 def fill_accepted_times(
     answer: events_pb.OfferAnswered, state: MarketState, offer: offer_pb.Offer, now_us: int
 ) -> None:
-    """Add the times to announce to the clients of an offer that is accepted now, in the order of its jobs."""
+    """Add the pickup and drop-off ETAs to announce to clients when an offer is accepted, one entry per job."""
     courier = state.couriers[offer.courier_id]
     stops = _list_open_stops(state, offer, set(answer.job_ids))
     here = state.columns.last_point(state.courier_index[offer.courier_id])
 
-    times_by_point: dict[Point, dict[StopKey, int]] = {}  # the clients of a tour see the same few positions
+    times_by_point: dict[Point, dict[StopKey, int]] = {}  # clients on one tour see only a few distinct positions
     for job_id in answer.job_ids:
         position = disclose_position(state, offer.courier_id, job_id, here, is_next=stops[0].key.job_id == job_id)
         if position.point not in times_by_point:
@@ -152,7 +152,7 @@ def fill_accepted_times(
 
 
 def _list_open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collection[str]) -> list[Visit]:
-    """Return the stops that the courier has to make after accepting an offer of these jobs."""
+    """Return the courier's remaining stops once they accept these jobs from the offer."""
     return [
         state.visit(stop)
         for stop in offer.plan[:]
@@ -163,9 +163,9 @@ def _list_open_stops(state: MarketState, offer: offer_pb.Offer, job_ids: Collect
 def _compute_plan_times(
     state: MarketState, courier: courier_pb.Courier, stops: Sequence[Visit], here: Point, now_us: int
 ) -> dict[StopKey, int]:
-    """Return when each stop of a plan is served, if the courier's last position on the log is ``here``."""
+    """Return the ETA for each stop in a plan, taking ``here`` as the courier's last logged position."""
     position_us = state.columns.position_us.item(state.courier_index[courier.courier_id])
-    # If the first stop changes, the courier cannot have started for it before now.
+    # If the first stop has changed, the courier cannot have set off for it yet.
     same_first_stop = bool(stops and courier.plan) and stops[0].key == to_stop_key(courier.plan[0])
     start_us = max(position_us, now_us)
     if same_first_stop:
@@ -182,9 +182,9 @@ def _compute_plan_times(
 
 
 def learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int, *, is_arrival: bool) -> None:
-    """Measure the leg to a stop, and update the long-run fit and the traffic factor. Call it before the courier moves.
+    """Measure the leg to a stop, and update the long-run fit and the traffic factor.
 
-    ``at_us`` is when the courier arrived or, unless ``is_arrival``, finished the stop.
+    Call this before moving the courier. ``at_us`` is their arrival time if ``is_arrival``, otherwise their finish time.
     """
     courier = state.couriers[job.courier_id]
     clock = state.clocks[job.courier_id]
@@ -214,9 +214,9 @@ def learn_leg(state: MarketState, job: job_pb.Job, visit: Visit, at_us: int, *, 
 
 
 def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_pb.Offer) -> None:
-    """Learn how much an accepted offer delays the stops of the present plan, and begin to count the new waits.
+    """Record how much an accepted offer delays the current plan's stops, and start timing the new waits.
 
-    Call it before the courier changes.
+    Call this before updating the courier.
     """
     if not state.job_rules.shares_en_route:
         return
@@ -236,13 +236,13 @@ def learn_delays(state: MarketState, courier: courier_pb.Courier, offer: offer_p
     spare_by_job = _get_spare_by_job(state, number)
     for job_id in job_ids:
         last_stop = state.visits[job_id][LAST].key
-        if last_stop in new_times:  # plans of damaged logs may lack stops
+        if last_stop in new_times:  # a plan from a damaged log may be missing stops
             spare_by_job[job_id] = compute_spare_s(state.jobs[job_id], new_times[last_stop])
     state.learned.delays.change_plan(number, find_awaited_stops(new_times, spare_by_job), state.time_us)
 
 
 def count_waits(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
-    """Count how long jobs wait for the courier with this ``number``, whose plan has changed."""
+    """Update the wait statistics for a courier's jobs after a plan change. ``number`` is the courier number."""
     state.learned.delays.change_plan(
         number, find_awaited_stops(courier.plan, _get_spare_by_job(state, number)), state.time_us
     )

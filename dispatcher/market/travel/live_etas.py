@@ -28,29 +28,29 @@ from geo.travel.models import great_circle_m, scalar_great_circle_m
 from geo.units import Floats, Point
 from gig.v1 import job_pb2 as job_pb
 
-# A courier within this many metres of a stop is at that stop.
+# A courier within this many metres of a stop is considered to be there.
 AT_STOP_M = 150.0
-# An older position is stale, even if the policy still accepts it for matching.
+# Older positions are stale, even if the policy still accepts them for matching.
 MAX_POSITION_AGE_US = 120 * SECOND
-# A smaller change in distance can be GPS error, and a smaller delay can be a red light.
+# A smaller change in distance could be GPS error, and a shorter delay could be a red light.
 MIN_APPROACH_M = 100.0
 MIN_DELAY_US = 100 * SECOND
-# After an older fix, a courier may have set off with a navigation app in the foreground.
+# If the last fix is older than this, the courier may have set off with a navigation app in the foreground.
 RECENT_FIX_US = 45 * SECOND
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class View:
-    """The courier of one job, as its client may see them.
+    """A job's courier, as visible to its client.
 
     Attributes:
-        job: The job.
-        position: The position that the client may see.
-        seen_us: The time of the position.
+        job: The job being tracked.
+        position: The position that the client is allowed to see.
+        seen_us: When the position was recorded.
         stops: The courier's plan.
-        passed: How many of these stops lie behind the courier.
-        there_us: Since when they are at the next stop, if it needs no report; otherwise 0.
-        as_planned: Whether the view is for an operator.
+        passed: How many of these stops the courier has already passed.
+        there_us: When the courier reached the next stop, if reporting that stop is optional; otherwise 0.
+        as_planned: Whether this is an operator's view, with the exact position and no allowance for later jobs.
     """
 
     job: job_pb.Job
@@ -71,7 +71,7 @@ def build_view(
     *,
     as_planned: bool,
 ) -> View:
-    """Return the view of a courier who was last seen ``here``. ``get_trail`` takes the courier's number."""
+    """Build the view of a courier last seen at ``here``. ``get_trail`` maps a courier number to recent GPS fixes."""
     stops = [to_stop_key(stop) for stop in state.couriers[job.courier_id].plan]
     passed = 0
     there_us = 0
@@ -101,7 +101,7 @@ def build_view(
 
 
 def compute_live_etas_us(state: MarketState, view: View, legs_us: list[int], now_us: int) -> dict[StopKey, int]:
-    """Return when each open stop of the job is served. ``legs_us`` has the driving time to each stop ahead."""
+    """Return the ETA for each of the job's open stops. ``legs_us`` is the driving time to each remaining stop."""
     job_id = view.job.job_id
     driver = state.couriers[view.job.courier_id]
     start_us = compute_departure_us(state, driver, view.seen_us)
@@ -118,7 +118,7 @@ def compute_live_etas_us(state: MarketState, view: View, legs_us: list[int], now
 
 
 def is_stale(state: MarketState, seen_us: int, now_us: int) -> bool:
-    """Return whether a position is too old to say where the courier is now."""
+    """Return whether a position is too old to be treated as the courier's current location."""
     return now_us - seen_us > min(position_limit_us(state.policy), MAX_POSITION_AGE_US)
 
 
@@ -126,9 +126,9 @@ def is_stale(state: MarketState, seen_us: int, now_us: int) -> bool:
 
 
 def estimate_pickup_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
-    """Return how far the pickup ETA that the client sees is behind the announced time, or 0 if that is unknown.
+    """Return how much later the client's pickup ETA is than the announced time, or 0 if unknown.
 
-    The ETA counts from the time of the latest fix, so a phone that sends nothing adds no delay until that ETA is due.
+    The ETA is measured from the latest GPS fix, so a silent phone adds no delay until that ETA has passed.
     """
     phones = state.phones
     if phones is None or job.state != lifecycle.ASSIGNED or not job.HasField("announced_pickup_time"):
@@ -181,22 +181,22 @@ def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: i
 
 
 def count_passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, here: Point) -> int:
-    """Return how many intermediate stops of a route a courier has passed.
+    """Return how many of a route's intermediate stops a courier has passed.
 
-    Apps need not report these stops. A stop is passed if the trail leads to it and away again, or if the courier is
-    clearly on a later leg. The trail has gaps, so the radius of a stop grows by half the distance between two updates.
+    Reporting these stops is optional, so a stop counts as passed if the trail reaches and leaves it, or if the courier
+    is clearly on a later leg. To allow for gaps in the trail, a stop's radius grows by half the distance between fixes.
 
     Args:
         route: The start, the intermediate stops and the end.
         trail: The courier's recent positions.
-        since_us: When the courier began the route.
+        since_us: When the courier started the route.
         here: The courier's current position.
     """
     positions = np.array([trail.latitudes, trail.longitudes])
     previous_positions = np.hstack([positions[:, :1], positions[:, :-1]])
     steps_m = great_circle_m(*positions, *previous_positions)
 
-    # Find the stops that the trail has reached, and how near it came to each.
+    # Find the stops that the trail has reached, and its closest approach to each.
     nearest_m = []
     for stop in route[1:-1]:
         metres = _measure_distances_m(trail, stop)
@@ -206,12 +206,12 @@ def count_passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, 
         nearest_m.append(metres[is_near].min())
         since_us = trail.times_us[is_near][0]
 
-    # A stop is not passed while the courier is still near it.
+    # A stop doesn't count as passed while the courier is still near it.
     passed = len(nearest_m)
     while passed and scalar_great_circle_m(*route[passed], *here) < nearest_m[passed - 1] + AT_STOP_M:
         passed -= 1
 
-    # Take the first of the remaining legs that fits the position about as well as the best one.
+    # Pick the first remaining leg that fits the position about as well as the best match does.
     detours_m = [
         scalar_great_circle_m(*start, *here) + scalar_great_circle_m(*here, *end) - scalar_great_circle_m(*start, *end)
         for start, end in pairwise(route[passed:])
@@ -221,7 +221,7 @@ def count_passed_stops(route: Sequence[Point], trail: Sightings, since_us: int, 
 
 
 def _find_arrival_us(stop: Point, trail: Sightings, since_us: int) -> int:
-    """Return since when the trail has stayed at a stop, but not before ``since_us``; 0 if it ends elsewhere."""
+    """Return when the courier's current stay at a stop started (after ``since_us``), or 0 if they are elsewhere."""
     away_us = trail.times_us[_measure_distances_m(trail, stop) >= AT_STOP_M].max(initial=since_us)
     there_us = trail.times_us[trail.times_us > away_us]
     return int(there_us[0]) if there_us.size else 0

@@ -20,7 +20,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from matching.loads import LOAD_FIELDS, Amounts
 
-# The columns of the rows of a plan. Positions are in degrees, and times in microseconds.
+# Column indices for plan rows. Positions are in degrees and times are in microseconds.
 LATITUDE = 0
 LONGITUDE = 1
 EARLIEST = 2
@@ -29,14 +29,14 @@ DUE = 4
 RIDE_LIMIT = 5
 PICKUP_INDEX = 6  # the index of the job's pickup in the plan, or -1
 PREVIOUS_INDEX = 7  # the index of the job's previous stop in the plan, or -1
-PICKED = 8  # the time of the pickup
+PICKED = 8  # when the job was picked up
 IS_PICKUP = 9
-SERVICE = 10  # the seconds that the stop takes, or NaN where the travel model decides
+SERVICE = 10  # the service time in seconds, or NaN to use the travel model's default
 IS_PARCEL = 11
 READY_SPREAD = 12  # the spread of the ready time, in seconds
-BEGUN = 13  # since when the courier is at the stop and its window is open, or infinity
+BEGUN = 13  # the later of the courier's arrival and the window's opening, or infinity before arrival
 WIDTH = 14 + len(LOAD_FIELDS)
-LOAD = slice(14, WIDTH)  # the change of each amount of the load
+LOAD = slice(14, WIDTH)  # the change in each load dimension
 
 
 def is_open_stop(state: MarketState, courier_id: str, stop: job_pb.PlanStop) -> bool:
@@ -48,34 +48,34 @@ def is_open_stop(state: MarketState, courier_id: str, stop: job_pb.PlanStop) -> 
 
 
 def count_urgent_jobs(state: MarketState, job_ids: Iterable[str]) -> int:
-    """Count the jobs that are not parcels. The policy limits their number, and only the vehicle limits parcels."""
+    """Count the non-parcel jobs. The policy caps these, whereas parcels are limited only by vehicle capacity."""
     return sum(state.jobs[job_id].goods != PARCEL for job_id in job_ids)
 
 
 def arrived_us(state: MarketState, stop: StopKey | job_pb.PlanStop) -> int:
-    """Return when the courier has reported the arrival at a stop of their plan, in market time, or 0."""
+    """Return the courier's reported arrival time at a stop, in market time, or 0 if there is none."""
     return timestamp_us(get_stop(state.jobs[stop.job_id], stop.stop_id).arrive_time)
 
 
 def replace_plan(state: MarketState, courier: courier_pb.Courier, stops: Sequence[job_pb.PlanStop]) -> None:
-    """Replace the plan by these stops, without those that are done."""
+    """Replace a courier's plan with the given stops, skipping any that are no longer open."""
     del courier.plan[:]
     courier.plan.extend([stop for stop in stops[:] if is_open_stop(state, courier.courier_id, stop)])
-    for stop in courier.plan[:]:  # the job's own record decides the purpose of a stop
+    for stop in courier.plan[:]:  # the job record is the source of truth for a stop's purpose
         stop.purpose = state.visit(stop).key.purpose
 
 
 def drop_stops(courier: courier_pb.Courier, job_id: str, keep_ids: Collection[int] = ()) -> None:
-    """Remove the stops of a job from the plan, except for those in ``keep_ids``."""
+    """Remove a job's stops from a courier's plan, except for those in ``keep_ids``."""
     for stop in courier.plan[:]:
         if stop.job_id == job_id and stop.stop_id not in keep_ids:
             courier.plan.remove(stop)
 
 
 def count_optional_stops(state: MarketState, plan: Sequence[job_pb.PlanStop]) -> int:
-    """Return how many stops at the start of a plan the courier may have passed without a report.
+    """Return how many stops at the start of a plan the courier could have passed without reporting them.
 
-    Apps need not report the stops between pickup and drop-off that need no proof.
+    Reporting an intermediate stop is optional unless it requires proof.
     """
     for index, stop in enumerate(plan):
         if state.visit(stop).rank in (FIRST, LAST) or get_stop(state.jobs[stop.job_id], stop.stop_id).proof:
@@ -93,8 +93,8 @@ def route_metres(state: MarketState, courier_id: str, start: Point, end: Point) 
 
 
 def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, leaves_us: int) -> None:
-    """Set the ETAs of all stops, for a courier who leaves ``here`` at ``leaves_us`` (market time)."""
-    plan = courier.plan[:]  # a slice is faster to go through
+    """Update every ETA in the plan, assuming that the courier leaves ``here`` at ``leaves_us`` (market time)."""
+    plan = courier.plan[:]  # a list is faster to iterate over than a repeated field
     visits = list(map(state.visit, plan))
     if state.job_rules.one_pickup:
         visits = merge_pickups(visits)
@@ -108,12 +108,12 @@ def update_etas(state: MarketState, courier: courier_pb.Courier, here: Point, le
 
 
 def left_us(state: MarketState, stop: job_pb.PlanStop) -> int:
-    """Return when the courier is expected to leave a stop of their plan, in market time."""
+    """Return when the courier is expected to leave a planned stop, in market time."""
     return timestamp_us(stop.expected_time) + state.visit(stop).stay_us
 
 
 def find_overdue_stops(state: MarketState, by_us: int) -> dict[int, job_pb.PlanStop]:
-    """Return, by courier number, each next stop that needs a report and should have been left by ``by_us``."""
+    """Map courier numbers to their next stop that requires a report, if they were due to leave it by ``by_us``."""
     columns = state.columns
     overdue = {}
     for number in np.flatnonzero((columns.jobs > 0) & (columns.next_us <= by_us)).tolist():
@@ -128,7 +128,7 @@ def find_overdue_stops(state: MarketState, by_us: int) -> dict[int, job_pb.PlanS
 
 
 def get_plan_rows(state: MarketState, number: int) -> Floats:
-    """Return the plan of a courier as numbers, shape (stops, WIDTH), in the columns above. Cached until it changes."""
+    """Return a courier's plan as an array of shape (stops, WIDTH). The result is cached until the plan changes."""
     cache = state.columns.plans
     if number not in cache:
         cache[number] = _build_rows(state, state.couriers[state.columns.ids[number]])
@@ -157,7 +157,7 @@ def _build_rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
         picked_up_us = timestamp_us(job.stops[FIRST].end_time) if job.state == lifecycle.PICKED_UP else 0
         arrival_us = 0 if index else arrived_us(state, stop)
 
-        # In the order of the columns
+        # In column order
         rows[index] = (
             *visit.point,
             visit.after_us,
@@ -180,7 +180,7 @@ def _build_rows(state: MarketState, courier: courier_pb.Courier) -> Floats:
 
 
 def find_ending_by(state: MarketState, by_us: int, now_us: int) -> Bools:
-    """Return, by courier number, who is en route on a plan that would end by ``by_us`` without the traffic factor."""
+    """Return a mask of the en-route couriers whose plans would end by ``by_us``, ignoring the traffic factor."""
     columns = state.columns
     is_en_route = columns.en_route > 0
     ends_by: Bools = is_en_route & (columns.end_us <= by_us)
@@ -205,7 +205,7 @@ def _compute_nominal_end_us(state: MarketState, courier_id: str) -> int:
 
 
 def write_plan_columns(state: MarketState, courier: courier_pb.Courier, number: int) -> None:
-    """Copy the next ETA and the end of a courier's plan to the columns."""
+    """Copy a courier's next ETA, and their plan's end position and time, to ``state.columns``."""
     if not courier.plan:
         state.columns.set_plan(number, 0, None, 0)
         return

@@ -37,7 +37,7 @@ from gig.v1 import types_pb2 as types_pb
 
 
 class MeasuredLeg(NamedTuple):
-    """Metres and seconds of a leg, infinite if it has no route, and where they come from."""
+    """A leg's distance and duration, both infinite if there is no route, and the source of the measurement."""
 
     metres: float
     seconds: float
@@ -45,16 +45,16 @@ class MeasuredLeg(NamedTuple):
 
 
 def get_priced_profile(roads: Roads, job: job_pb.Job) -> Profile:
-    """Return the profile that has priced a job."""
+    """Return the routing profile that was used to price a job."""
     if job.priced_vehicle and PROFILES[job.priced_vehicle] in roads.profiles:
         return PROFILES[job.priced_vehicle]
     return roads.profiles[0] if roads.profiles else Profile.CAR
 
 
 def choose_priced_vehicle(state: MarketState, job: job_pb.Job) -> types_pb.VehicleType.ValueType:
-    """Return the vehicle type whose routes price a job: the first that gets near all stops and has a route over them.
+    """Choose the vehicle type used to price a job: the first that can get near every stop and has a complete route.
 
-    Fall back to the first type that gets near all stops, and then to the preferred type.
+    Falls back to the first type that can get near every stop, and then to the preferred type.
     """
     vehicles = _find_pricing_vehicles(state, job)
     near_vehicles = []
@@ -73,7 +73,7 @@ def choose_priced_vehicle(state: MarketState, job: job_pb.Job) -> types_pb.Vehic
 
 
 def _find_pricing_vehicles(state: MarketState, job: job_pb.Job) -> dict[Profile, types_pb.VehicleType.ValueType]:
-    """Return a vehicle for each profile that may price a job, the preferred one first. A changed job keeps its own."""
+    """Return a vehicle type for each profile that can price a job. Its existing type or the policy's comes first."""
     carriers = find_carriers(state, job)
     if not state.policy.travel.priced_vehicle:
         carriers.update(job.vehicle_types or [types_pb.VEHICLE_TYPE_CAR])
@@ -92,7 +92,7 @@ def _find_pricing_vehicles(state: MarketState, job: job_pb.Job) -> dict[Profile,
 
 
 def build_route_query(start: Point, end: Point, profile: Profile, job: job_pb.Job | None) -> RouteQuery:
-    """Return the query of a leg. An end that is a stop of the job has its label."""
+    """Build the route query for a leg. Endpoints that are stops of ``job`` include their address labels."""
     stops = get_route(job) if job else []
     labels = {to_point(stop.place.position): stop.place.label for stop in stops}
     return RouteQuery(start, end, profile, labels.get(start, ""), labels.get(end, ""))
@@ -101,18 +101,18 @@ def build_route_query(start: Point, end: Point, profile: Profile, job: job_pb.Jo
 def measure_leg(
     state: MarketState, start: Point, end: Point, profile: Profile, at_us: int, job: job_pb.Job | None = None
 ) -> MeasuredLeg:
-    """Return a leg at the usual speed of a profile, with the model's corrections.
+    """Measure a leg at a routing profile's typical speed, applying the travel model's corrections.
 
-    A leg that leaves the map is never shorter than its straight line. If the travel-time table has no route, ignore the
-    router's, because matching could not plan that leg.
+    A leg that leaves the map is never shorter than the straight-line distance. If the travel-time table has no route,
+    the router's route is ignored, because matching would be unable to plan the leg.
 
     Args:
-        state: The market's state.
-        start: Where the leg begins.
-        end: Where it ends.
-        profile: The kind of vehicle.
-        at_us: The market time at which the leg begins.
-        job: If given, its stops prefer the streets of their addresses.
+        state: The market state.
+        start: The leg's origin.
+        end: The leg's destination.
+        profile: The routing profile.
+        at_us: The departure time, in market time.
+        job: If given, its stops are snapped to the streets in their addresses where possible.
     """
     roads = state.roads
     at_s = at_us / SECOND
@@ -144,20 +144,20 @@ def measure_leg(
 def _add_off_map_part(
     state: MarketState, leg: MeasuredLeg, straight_m: float, off_map_m: float, seconds_per_m: float
 ) -> MeasuredLeg:
-    """Extend a leg between two snapped points to its real ends.
+    """Extend a leg between two snapped points to its actual endpoints.
 
     Args:
-        state: The market's state.
-        leg: The part on the map's streets.
-        straight_m: The straight-line distance between the real ends.
-        off_map_m: The total straight-line distance from the ends outside the map to their snapped points.
-        seconds_per_m: The travel model's pace for this leg. Plans use it too, so they can keep the quoted times.
+        state: The market state.
+        leg: The part of the leg that is on mapped streets.
+        straight_m: The straight-line distance between the actual endpoints.
+        off_map_m: The total straight-line distance from the off-map endpoints to their snapped points.
+        seconds_per_m: The travel model's pace for this leg. Plans use it too, so they can meet the quoted times.
     """
     if not off_map_m:
         return leg
 
     metres, seconds, _ = leg
-    if off_map_m >= straight_m:  # going by way of the map would be a detour
+    if off_map_m >= straight_m:  # going via the mapped area would be a detour
         metres = 0.0
         seconds = 0.0
 
@@ -167,7 +167,7 @@ def _add_off_map_part(
 
 
 def _measure_street_distances(roads: Roads, query: RouteQuery, route: Route | None) -> tuple[float, float]:
-    """Return the metres from a leg's start and end to a street, according to the router or else the table."""
+    """Return how far a leg's endpoints are from a street, in metres, using the route if given, otherwise the table."""
     if route is not None:
         return route.start_off_m, route.end_off_m
     if roads.table is None:
@@ -178,7 +178,7 @@ def _measure_street_distances(roads: Roads, query: RouteQuery, route: Route | No
 
 
 def lacked_router(roads: Roads, job: job_pb.Job) -> bool:
-    """Return whether a job's trip was measured by the table or a straight line, although its profile has a router."""
+    """Return whether a job's trip fell back to the table or a straight line even though its profile has a router."""
     is_fallback = job.trip_source in (job_pb.TRIP_SOURCE_TABLE, job_pb.TRIP_SOURCE_STRAIGHT_LINE)
     return is_fallback and get_priced_profile(roads, job) in roads.router_profiles
 
@@ -186,7 +186,7 @@ def lacked_router(roads: Roads, job: job_pb.Job) -> bool:
 def find_routed_pickup(
     state: MarketState, query: RouteQuery, courier_id: str, at_us: int
 ) -> tuple[float, float] | None:
-    """Return the router's metres and seconds to a pickup, or None if no route starts near the courier."""
+    """Return the routed (metres, seconds) to a pickup, or None if no route starts near the courier."""
     route = state.roads.routes.get(query)
     if route is None or isinf(route.metres) or route.start_off_m > street_distance_m(state.policy.travel):
         return None
@@ -197,9 +197,9 @@ def find_routed_pickup(
 
 
 def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us: int, pace: float = 0.0) -> list[int]:
-    """Return the driving time to each stop of a job for one courier, 0 for the first. Other jobs do not count.
+    """Return a courier's driving time to each of a job's stops (0 for the first), ignoring their other jobs.
 
-    A ``pace`` replaces the courier's own.
+    A non-zero ``pace`` overrides the courier's own.
     """
     pace = pace or get_pace(state, courier_id, at_us)
     if (
@@ -216,7 +216,7 @@ def courier_legs_us(state: MarketState, job: job_pb.Job, courier_id: str, at_us:
 
 
 def check_streets(state: MarketState, job: job_pb.Job, exempt_points: Collection[Point]) -> None:
-    """Raise InvalidField unless a vehicle gets as near as the policy demands to all stops that are not exempt."""
+    """Raise InvalidField unless some vehicle can get within the policy's distance limit of every non-exempt stop."""
     ranks = []
     for profile in _find_pricing_vehicles(state, job):
         rank = _find_far_stop(state, job, profile, exempt_points)
@@ -234,14 +234,14 @@ def check_streets(state: MarketState, job: job_pb.Job, exempt_points: Collection
 def _find_far_stop(
     state: MarketState, job: job_pb.Job, profile: Profile, exempt_points: Collection[Point] = ()
 ) -> int | None:
-    """Return the rank of the first stop that is too far from the streets of a profile, and is not exempt."""
+    """Return the rank of the first non-exempt stop that is too far from a profile's streets, or None."""
     roads = state.roads
     points = get_route_points(job)
     for index, ((rank, _), point) in enumerate(zip(enumerate_route(job), points, strict=True)):
         if point in exempt_points:
             continue
 
-        # The legs that price the trip also say how far their ends are from a street.
+        # The routes used for pricing also report how far their endpoints are from a street.
         leg_index = max(index - 1, 0)
         query = build_route_query(points[leg_index], points[leg_index + 1], profile, job)
         start_off_m, end_off_m = _measure_street_distances(roads, query, roads.route(query))
@@ -253,12 +253,12 @@ def _find_far_stop(
 
 
 def lacks_route(state: MarketState, job: job_pb.Job) -> bool:
-    """Return whether the vehicle of a job's courier has no route to one of its stops."""
+    """Return whether any of a job's stops is unreachable with its courier's vehicle."""
     return MAX_DURATION_US in courier_legs_us(state, job, job.courier_id, state.time_us)
 
 
 def check_roads(policy: policy_pb.Policy, roads: Roads) -> None:
-    """Raise PolicyError if a policy demands roads, and the market has none or those of another name."""
+    """Raise PolicyError if a policy requires a road network that the market has not loaded."""
     if not policy.travel.HasField("roads"):
         return
 
@@ -273,12 +273,12 @@ def check_roads(policy: policy_pb.Policy, roads: Roads) -> None:
         )
 
 
-# --- Legs on the log
+# --- Logged legs
 
 
 @contextmanager
 def use_logged_legs(roads: Roads, event: events_pb.Event) -> Iterator[None]:
-    """Let the travel model use an event's logged legs while it is applied. Add new table lookups to the event."""
+    """Make the travel model reuse an event's logged legs while it is applied, and add any new table lookups to it."""
     legs = {leg.checksum: (leg.metres, leg.seconds) for leg in event.road_legs}
     roads.logged = legs
     try:

@@ -10,13 +10,13 @@ from geo.travel.models import Planar, scalar_great_circle_m
 from geo.units import Point
 from gig.v1 import offer_pb2 as offer_pb
 
-# A stop can lie about this far from the centre of its area. The direction of a nearer centre would mislead.
+# A stop can be about this far from its area's centre, so the direction to any closer centre would be misleading.
 NEAR_M = 1500
 DIRECTIONS = offer_pb.Direction.values()[1:]
 
 
 def fill_rough_place(place: offer_pb.RoughPlace, state: MarketState, pickup: Point, stop: Point) -> None:
-    """Fill in a stop's zone and area. Direction and distance lead to the area's centre, so they reveal no more."""
+    """Fill in a stop's zone and area. Direction and distance refer to the area's centre, to hide the exact location."""
     if state.zones.zones:
         place.zone = state.zones.area_name(*stop) or ""
 

@@ -18,7 +18,7 @@ from geo.travel.models import Profile, TravelTime
 from geo.units import Floats, Ints
 from gig.v1 import types_pb2 as types_pb
 
-# The profile of each type of vehicle, in the order in which their routes price a job.
+# The routing profile for each vehicle type, in order of preference for pricing a job.
 PROFILES: dict[types_pb.VehicleType.ValueType, Profile] = {
     types_pb.VEHICLE_TYPE_CAR: Profile.CAR,
     types_pb.VEHICLE_TYPE_VAN: Profile.CAR,
@@ -32,7 +32,7 @@ PROFILES: dict[types_pb.VehicleType.ValueType, Profile] = {
 
 
 def get_road_profile(state: MarketState, courier_id: str) -> Profile:
-    """Return the profile of a courier's vehicle; CAR for an id that is empty or has never been online."""
+    """Return the routing profile for a courier's vehicle, or CAR if the courier ID is empty or unknown."""
     courier = state.couriers.get(courier_id)
     if courier is None:
         return Profile.CAR
@@ -40,7 +40,7 @@ def get_road_profile(state: MarketState, courier_id: str) -> Profile:
 
 
 def get_road_profiles(state: MarketState, numbers: Ints) -> Ints:
-    """Return the profiles of the couriers with these numbers, shape (n,). Without roads, all are CAR."""
+    """Return the routing profiles for these courier numbers, shape (n,). All are CAR if the model has no roads."""
     courier_profiles = np.zeros(numbers.size, np.int64)
     if state.vehicles.on_roads:
         for vehicle, profile in PROFILES.items():
@@ -49,7 +49,7 @@ def get_road_profiles(state: MarketState, numbers: Ints) -> Ints:
 
 
 def get_travel_model(state: MarketState, courier_id: str) -> TravelTime:
-    """Return the travel model along the routes of a courier's vehicle. Multiply its seconds by their pace."""
+    """Return the travel model for a courier's vehicle. Its times must be multiplied by the courier's pace."""
     models = state.vehicles.on_roads
     return models[get_road_profile(state, courier_id)] if models else state.travel
 
@@ -63,7 +63,7 @@ def get_pace(state: MarketState, courier_id: str, at_us: int) -> float:
 
 
 def get_traffic_factor(state: MarketState, courier_id: str, at_us: int) -> float:
-    """Return the learned slowdown of a courier's vehicle type, or 1 if there is none."""
+    """Return the learned slowdown factor for a courier's vehicle type, or 1 if there is none."""
     if not state.policy.travel.learn_traffic or courier_id not in state.couriers:
         return 1.0
     traffic = state.learned.traffic.get(state.couriers[courier_id].profile.vehicle_type)
@@ -71,16 +71,16 @@ def get_traffic_factor(state: MarketState, courier_id: str, at_us: int) -> float
 
 
 def get_nominal_pace(state: MarketState, courier_id: str, at_us: int) -> float:
-    """Return a courier's pace without the traffic factor; 1 for an id that is empty or has never been online."""
+    """Return a courier's pace without the traffic factor, or 1 if the courier ID is empty or unknown."""
     if courier_id not in state.couriers:
         return 1.0
     return state.vehicles.pace(state.couriers[courier_id].profile, at_us)
 
 
 def get_paces(state: MarketState, numbers: Ints, at_us: int) -> Floats:
-    """Return ``get_pace`` for the couriers with these numbers, shape (n,).
+    """Return ``get_pace`` for an array of courier numbers, shape (n,).
 
-    Rounds need arrays, and single plans are faster without them. A property test keeps the two forms equal.
+    Rounds need the vectorised form, but the scalar one is faster for a single plan. A property test keeps them in sync.
     """
     vehicles = state.vehicles
     model_mps = state.vehicles.model_mps(at_us)
@@ -97,7 +97,7 @@ def get_paces(state: MarketState, numbers: Ints, at_us: int) -> Floats:
 
 
 def get_traffic_factors(state: MarketState, numbers: Ints, at_us: int) -> Floats:
-    """Return ``get_traffic_factor`` for the couriers with these numbers, shape (n,)."""
+    """Return ``get_traffic_factor`` for an array of courier numbers, shape (n,)."""
     factors = np.ones(numbers.size)
     if state.policy.travel.learn_traffic:
         for vehicle_type, traffic in state.learned.traffic.items():

@@ -30,30 +30,30 @@ _KIND_BY_STOP = {
     (RIDE, LAST): snapshot_pb.LEARNED_TIME_RIDE_DROPOFF,
 }
 
-# The decimals of a degree that identify a shop: about 10 m.
+# Decimal places of latitude and longitude that identify a shop (about 10 m).
 SHOP_DECIMALS = 4
-# The decimals that identify the block of any other address: about 100 m.
+# Decimal places that identify the block for any other address (about 100 m).
 BLOCK_DECIMALS = 3
-# Goods that are ready later than this after the order were ordered ahead, which says nothing about the kitchen.
+# Goods that take longer than this were ordered in advance, so they don't reflect the real preparation time.
 MAX_PREPARATION_S = 3600
-# One preparation counts as at most twice the estimate plus this, so that a first outlier at a place matters little.
+# Preparation times are capped at twice the estimate plus this margin, to limit the effect of an early outlier.
 OUTLIER_S = 300
-# Cap on the seconds counted for one stop, so that a client who does not come has little effect.
+# Observed stop durations are capped at this many seconds, to limit the effect of a client who doesn't turn up.
 MAX_STOP_S = 900
-# A courier who stays at a pickup for more than twice the usual time plus this has waited for the goods.
+# A pickup that takes more than twice the usual time plus this margin means that the courier waited for the goods.
 WAIT_THRESHOLD_S = 15
-# An estimate leaves this much time before the latest pickup that the job's windows allow.
+# An estimated ready time leaves this margin before the latest pickup that the job's time windows allow.
 MARGIN_US = 300 * SECOND
-# Recorded durations of stops are multiples of this many seconds.
+# Stop durations stored on a job are rounded to a multiple of this many seconds.
 DURATION_STEP_S = 10
-# The prior for ETAs: seconds from a courier's arrival to the pickup, if the travel model has no service times.
+# The prior for the time from arrival to pickup, in seconds. ETAs use it if the travel model has no service times.
 PRIOR_PICKUP_S = 45.0
-# The prior for the seconds at a drop-off, by goods. Without one, the first tours would seem far too short.
+# The prior for drop-off duration in seconds, by goods type. Without it, the first tours would be badly underestimated.
 PRIOR_DOOR_S = {PARCEL: 120.0}
 
 
 def _get_group(state: MarketState, kind: snapshot_pb.LearnedTime.ValueType, point: Point, at_us: int) -> Group:
-    """Return the place and the local hour of a shop, or the block of any other stop."""
+    """Return the key that groups observations: location and local hour for a shop, or the block for other stops."""
     if kind in (PREPARATION, GOODS_PICKUP):
         return square_at(point, SHOP_DECIMALS), local_hour(at_us // SECOND, state.time_zone)
     return (square_at(point, BLOCK_DECIMALS),)
@@ -75,7 +75,7 @@ def _add_observation(
 
 
 def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
-    """Record with a priced job when its goods are expected and how long its stops take, as far as the policy says."""
+    """Set a priced job's estimated ready time and stop durations, where the policy enables them."""
     rule = state.policy.jobs.estimates
     if not (rule.HasField("preparation") or rule.stop_durations):
         return
@@ -85,10 +85,10 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
     if is_meal and estimates_meals(state.policy, job.kind) and not job.stops[FIRST].HasField("after"):
         _fill_ready_time(state, job, first.point, now_us)
 
-    if not rule.stop_durations or state.policy.travel.HasField("planar"):  # a plane states its service times
+    if not rule.stop_durations or state.policy.travel.HasField("planar"):  # planar models have fixed service times
         return
 
-    # The parcels of a tour are collected in one visit, so a parcel gets no pickup duration of its own.
+    # A tour's parcels are collected in a single visit, so individual parcels have no pickup duration.
     visits = [last] if job.goods == PARCEL else [first, last]
     at_us = max(ready_us(job), first.after_us, now_us)
     prior_s = PRIOR_DOOR_S.get(job.goods, 0)
@@ -101,7 +101,7 @@ def fill_estimates(state: MarketState, job: job_pb.Job, now_us: int) -> None:
 
 
 def _fill_ready_time(state: MarketState, job: job_pb.Job, shop: Point, now_us: int) -> None:
-    """Record when a meal is expected, and the spread of its shop over all hours."""
+    """Set a meal's estimated ready time, and its spread based on the shop's preparation times across all hours."""
     prior_s = duration_us(state.policy.jobs.estimates.preparation) / SECOND
     seconds = _estimate_s(state, PREPARATION, shop, now_us, prior_s)
     shop_group = _get_group(state, PREPARATION, shop, now_us)[:1]  # without the hour
@@ -115,14 +115,14 @@ def _fill_ready_time(state: MarketState, job: job_pb.Job, shop: Point, now_us: i
         ready_in_us = max(min(ready_in_us, trip.latest_start_us - MARGIN_US - now_us), 0)
 
     if now_us + ready_in_us < job.due_pickup_time.seconds * SECOND:
-        return  # the meal is ordered for later, and is ready when it is due
+        return  # the meal was ordered in advance, so it will be ready when the pickup is due
 
     set_time(job.estimated_ready_time, now_us + ready_in_us)
     job.ready_spread.seconds = min(round(spread_s), ready_in_us // SECOND)
 
 
 def estimate_visit(state: MarketState, visit: Visit, now_us: int, *, ends_plan: bool) -> Visit:
-    """Return an open stop for an ETA, with the durations that the market has learned. It cannot begin in the past."""
+    """Return a visit with learned durations applied, for use in ETAs. Its earliest start is clamped to ``now_us``."""
     after_us = visit.after_us
     setup_us = visit.setup_us
     stay_us = visit.stay_us - visit.learned_us
@@ -133,7 +133,7 @@ def estimate_visit(state: MarketState, visit: Visit, now_us: int, *, ends_plan: 
         prior_s = setup_us / SECOND if setup_us else PRIOR_PICKUP_S
         setup_us = round(_estimate_s(state, kind, visit.point, now_us, prior_s) * SECOND)
         after_us += setup_us
-    elif visit.service_us is None and not (stay_us or ends_plan):  # the last stay delays nothing
+    elif visit.service_us is None and not (stay_us or ends_plan):  # time at the final stop affects no ETA
         prior_s = PRIOR_DOOR_S.get(job.goods, 0)
         stay_us = round(_estimate_s(state, kind, visit.point, now_us, prior_s) * SECOND)
 
@@ -151,7 +151,7 @@ def estimate_visit(state: MarketState, visit: Visit, now_us: int, *, ends_plan: 
 
 
 def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
-    """Learn from a job that was just picked up: how long its goods took, and how long its courier stayed."""
+    """Record the preparation time and pickup duration of a job that has just been picked up."""
     visits = state.visits[job.job_id]
     arrived_us, ended_us = _at_pickup_us(job)
     point = visits[FIRST].point
@@ -167,10 +167,10 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
         if pickup.point != point:
             continue
         if 0 < timestamp_us(other.stops[FIRST].end_time) < arrived_us:
-            continue  # picked up at an earlier visit
+            continue  # picked up on an earlier visit
 
         jobs_at_pickup.append(other)
-        # A courier who collects several jobs waits for the last one. An estimate does not say when that was.
+        # A courier collecting several jobs waits until the last is ready. Estimated ready times can't show when.
         if since_us < pickup.after_us <= ended_us and not is_ready_time_estimated(other):
             since_us = pickup.after_us
 
@@ -178,7 +178,7 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
     has_ordered_time = ordered_until_us(visits[1:]) > since_us or visits[FIRST].service_us is not None
     is_measurable = bool(arrived_us) and not has_ordered_time
 
-    # Only goods keep a courier waiting for their preparation.
+    # Only deliveries have a preparation time that can keep a courier waiting.
     has_waited = False
     if job.kind == DELIVERY:
         typical_s = _estimate_s(state, kind, point, ended_us, PRIOR_PICKUP_S)
@@ -195,7 +195,7 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
 
 
 def _at_pickup_us(job: job_pb.Job) -> tuple[int, int]:
-    """Return when the courier arrived at a job's pickup and ended it, in market time; 0 without such a report."""
+    """Return when the courier arrived at and completed a job's pickup, in market time. Unreported times are 0."""
     first = job.stops[FIRST]
     return timestamp_us(first.arrive_time), timestamp_us(first.end_time)
 
@@ -210,7 +210,7 @@ def _is_awaited_longer(other: job_pb.Job, job: job_pb.Job) -> bool:
 
 
 def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int | None) -> None:
-    """Learn when the goods were ready: as the client said, or when the courier's wait ended, or by the pickup."""
+    """Record a preparation time using the client's ready time, the end of the courier's wait, or the pickup time."""
     placed_us = timestamp_us(job.place_time)
     picked_us = timestamp_us(job.stops[FIRST].end_time)
     if job.stops[FIRST].HasField("after") or job.HasField("ready_time"):
@@ -235,7 +235,7 @@ def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int
 
 
 def learn_handover(state: MarketState, job: job_pb.Job, ended_us: int) -> None:
-    """Learn how long a drop-off took since the reported arrival, unless a window or a service time explains it."""
+    """Record a drop-off's duration from the reported arrival, unless a time window or service time accounts for it."""
     visit = state.visits[job.job_id][LAST]
     arrived_us = timestamp_us(job.stops[LAST].arrive_time)
     kind = _KIND_BY_STOP.get((job.kind, LAST))

@@ -30,33 +30,33 @@ from geo.travel.models import Profile
 from geo.units import Point
 from gig.v1 import job_pb2 as job_pb
 
-# The longest trip that can be priced: metres, and seconds. It bounds all amounts of money.
+# The longest trip that can be priced, in both metres and seconds. This keeps all monetary amounts bounded.
 MAX_TRIP = 10**9
-# A ride with only a deadline is wanted now, unless its pickup can wait for longer than this.
+# A ride with only a deadline is treated as immediate, unless its pickup can wait longer than this.
 MIN_APPOINTMENT_WAIT_US = 1200 * SECOND
 _LAST_POSITION_FIELD = get_spec_path(LAST, "place.position")
 
 
 class TripProgress(NamedTuple):
-    """Where the courier of a picked-up job is, and how far they have come since the last stop that they reached."""
+    """The courier's position after pickup, and how far they have travelled since the last stop they reached."""
 
     here: Point
     leg: Leg
 
 
 def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: TripProgress | None = None) -> None:
-    """Fill in the legs of a job and the duration of its trip, including service times and waits for windows.
+    """Fill in a job's legs and trip duration, including service times and waits for time windows.
 
-    Legs to stops that the courier has reached do not change.
+    Legs to stops that the courier has already reached are left unchanged.
 
     Args:
-        state: The market's state.
-        job: The job to change, in place.
-        leaves_us: The market time at which the trip begins or goes on.
-        driven: The courier's progress, if the job is picked up.
+        state: The market state.
+        job: The job to update.
+        leaves_us: The market time at which the trip starts or resumes.
+        driven: The courier's progress, if the job has been picked up.
 
     Raises:
-        InvalidField: The travel model has no route, or only one beyond MAX_TRIP or the policy's limit.
+        InvalidField: There is no route, or the trip exceeds MAX_TRIP or the policy's limit.
     """
     visits = build_visits(job, state.job_rules.default_service_us)
     if driven is None:
@@ -90,12 +90,12 @@ def fill_trip(state: MarketState, job: job_pb.Job, leaves_us: int, driven: TripP
 
 
 def fill_due_pickup(state: MarketState, job: job_pb.Job, booked: BookedTime, now_us: int) -> bool:
-    """Record when a job is due to be picked up for its booked arrival, in place. Return whether that is later than now.
+    """Set a job's due pickup time from its booked arrival, and return whether the pickup is scheduled for later.
 
-    The job is left as it is if not, except for its legs. Call ``fill_trip`` afterwards.
+    If it isn't, only the job's legs may have changed. Call ``fill_trip`` afterwards.
 
     Raises:
-        InvalidField: The trip cannot be served, or the pickup is beyond the policy's horizon.
+        InvalidField: The trip cannot be served, or the pickup is beyond the policy's scheduling horizon.
     """
     min_pickup_us = now_us
     if booked.bound == "before" and not job.HasField("due_pickup_time"):
@@ -103,7 +103,7 @@ def fill_due_pickup(state: MarketState, job: job_pb.Job, booked: BookedTime, now
     if booked.at_us <= min_pickup_us:
         return False
 
-    # Speeds depend on the hour, so the second pass measures the legs at the pickup that the first has found.
+    # Speeds vary by hour, so the second pass remeasures the legs at the pickup time found by the first.
     pickup_us = booked.at_us
     for _ in range(2):
         fill_trip(state, job, max(pickup_us, now_us))
@@ -116,20 +116,20 @@ def fill_due_pickup(state: MarketState, job: job_pb.Job, booked: BookedTime, now
         text = f"is too far ahead: the pickup must be at most {format_moment(max_pickup_us, state.time_zone)}"
         raise InvalidField(get_spec_path(booked.rank, booked.bound), text, "BEYOND_HORIZON")
 
-    job.due_pickup_time.seconds = -(-pickup_us // SECOND)  # rounded up, so that no wait remains
+    job.due_pickup_time.seconds = -(-pickup_us // SECOND)  # round up to avoid a leftover wait
     return True
 
 
 def _begun_us(job: job_pb.Job) -> int:
-    """Return when the first stop of a picked-up job began, if it took as long as ordered."""
+    """Return when a completed pickup started, assuming that it took exactly the ordered service time."""
     return max(timestamp_us(job.stops[FIRST].end_time) - duration_us(job.stops[FIRST].service_time), due_pickup_us(job))
 
 
 def measure_progress(state: MarketState, job: job_pb.Job, here: Point, now_us: int, *, passed: int = 0) -> TripProgress:
-    """Return how far the courier of a picked-up job has come since the last stop that they reached.
+    """Return how far the courier of a picked-up job has travelled since the last stop they reached.
 
-    The result is the planned leg minus the remaining distance and time. It includes detours to destinations of earlier
-    changes. With ``passed``, only that many stops count as reached.
+    The result is the planned leg minus the remaining distance and time, so it includes any detours caused by earlier
+    destination changes. A non-zero ``passed`` overrides the number of stops reached.
     """
     visits = build_visits(job, state.job_rules.default_service_us)
     last_index = (passed or count_passed_stops(job)) - 1
@@ -137,7 +137,7 @@ def measure_progress(state: MarketState, job: job_pb.Job, here: Point, now_us: i
     rank = visits[last_index + 1].rank
     planned_leg = get_priced_legs(job)[last_index + 1]
 
-    # The courier may never have been at a stop that they have left out.
+    # The courier may never have visited a skipped stop.
     is_skipped = stop.state == job_pb.STOP_STATE_FAILED and not stop.HasField("arrive_time")
     profile = get_priced_profile(state.roads, job)
     min_leg = Leg(0, 0)
@@ -151,7 +151,7 @@ def measure_progress(state: MarketState, job: job_pb.Job, here: Point, now_us: i
 
 
 def measure_served_part(state: MarketState, job: job_pb.Job) -> Served:
-    """Return the planned route up to the last stop that the courier has reached, with the time at those stops."""
+    """Measure the planned route up to the last stop that the courier reached, including the time spent at stops."""
     served_ranks = [rank for rank, stop in enumerate(get_route(job)) if was_reached(stop) and stop.purpose != HANDOVER]
     legs = get_priced_legs(job)[: max(served_ranks, default=0) + 1]
     times = build_trip(job, state.job_rules, _begun_us(job)).times
@@ -163,17 +163,17 @@ def measure_served_part(state: MarketState, job: job_pb.Job) -> Served:
 
 
 def check_price(amount: int, currency_code: str) -> None:
-    """Raise InvalidField if the higher of a trip's fare and pay (minor units) exceeds MAX_JOB_AMOUNT."""
+    """Raise InvalidField if ``amount``, the higher of a trip's fare and pay in minor units, exceeds MAX_JOB_AMOUNT."""
     if amount > MAX_JOB_AMOUNT:
         text = f"is too far away: the trip would cost more than {money.format_money(MAX_JOB_AMOUNT, currency_code)}"
         raise InvalidField(_LAST_POSITION_FIELD, text, "TOO_DEAR")
 
 
 def _round_leg(leg: MeasuredLeg, rank: int) -> Leg:
-    """Return the leg to the stop with this rank, or a part of it, in whole numbers.
+    """Round a full or partial leg to whole numbers. ``rank`` identifies its destination stop in errors.
 
     Metres are rounded to the nearest integer. Seconds are rounded up, so that a promise of exactly this duration can be
-    kept; rounding to microseconds first removes errors of floating-point numbers.
+    kept, but are first rounded to microseconds to remove floating-point error.
     """
     metres, seconds, _ = leg
     if not (0 <= metres <= MAX_TRIP and 0 <= seconds <= MAX_TRIP):
@@ -182,14 +182,14 @@ def _round_leg(leg: MeasuredLeg, rank: int) -> Leg:
 
 
 def check_length(state: MarketState, job: job_pb.Job, trip: Trip) -> None:
-    """Raise InvalidField for a trip that is too long. If the driving alone fits, name the longest service time."""
+    """Raise InvalidField if a trip is too long, blaming the longest service time if the driving alone would fit."""
     seconds = (trip.duration_us - trip.waits_us) // SECOND
     max_s = state.job_rules.max_trip_s
     if seconds <= max_s:
         return
 
     for visit in trip.visits:
-        if visit.point == (0, 0) and not state.policy.travel.HasField("planar"):  # on a plane, it is a real place
+        if visit.point == (0, 0) and not state.policy.travel.HasField("planar"):  # (0, 0) is valid on a plane
             text = "is empty: set its latitude and longitude"
             raise InvalidField(get_spec_path(visit.rank, "place.position"), text, "TRIP_TOO_LONG")
 

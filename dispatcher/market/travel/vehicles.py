@@ -18,7 +18,7 @@ from matching.loads import LOAD_FIELDS, NO_LOAD, Amounts
 
 
 def filter_by_capacity(vehicles: Iterable[VehicleCapacity], type_mask: int, load: Amounts) -> list[VehicleCapacity]:
-    """Return the vehicles that hold a load, and whose type has its bit in ``type_mask``."""
+    """Return the vehicles whose type is in ``type_mask`` and that have enough capacity for ``load``."""
     return [
         vehicle
         for vehicle in vehicles
@@ -27,7 +27,7 @@ def filter_by_capacity(vehicles: Iterable[VehicleCapacity], type_mask: int, load
 
 
 def find_carriers(state: MarketState, job: job_pb.Job) -> set[types_pb.VehicleType.ValueType]:
-    """Return the vehicle types that can carry a job: by the policy's capacities, or else by couriers' own vehicles."""
+    """Return the vehicle types that can carry a job, trying the policy's capacities first, then couriers' own."""
     needs = _get_needs(job)
     carriers = filter_by_capacity(state.policy.capacities, *needs) or filter_by_capacity(
         _iter_own_vehicles(state), *needs
@@ -36,7 +36,7 @@ def find_carriers(state: MarketState, job: job_pb.Job) -> set[types_pb.VehicleTy
 
 
 def check_can_be_carried(state: MarketState, job: job_pb.Job, before: job_pb.Job | None) -> None:
-    """Raise InvalidField if no vehicle can carry a job. Skip the check if ``before`` has the same load and vehicles."""
+    """Raise InvalidField if no vehicle can carry a job, unless its requirements are unchanged from ``before``."""
     policy = state.policy
     type_mask, load = _get_needs(job)
     if not policy.capacities or policy.jobs.accept_any_load:
@@ -50,7 +50,7 @@ def check_can_be_carried(state: MarketState, job: job_pb.Job, before: job_pb.Job
     if not vehicles:
         raise InvalidField("spec.vehicle_types", "names no vehicle of this market: allow another one", "NO_VEHICLE")
 
-    # Find the amount to name in the error. Each step keeps only the vehicles that hold the amounts checked so far.
+    # Find the load field to report. Each step keeps only the vehicles that can carry the amounts checked so far.
     for name, amount in zip(LOAD_FIELDS, load, strict=True):
         max_amount = max(getattr(vehicle.capacity, name) for vehicle in vehicles)
         if amount > max_amount:
@@ -61,7 +61,7 @@ def check_can_be_carried(state: MarketState, job: job_pb.Job, before: job_pb.Job
 
 
 def default_capacity(state: MarketState, courier_id: str, vehicle: types_pb.VehicleType.ValueType) -> types_pb.Load:
-    """Return the capacity of a type of vehicle by the courier's profile, or else by the policy. Do not change it."""
+    """Return a vehicle type's capacity from the courier's profile, falling back to the policy. Do not modify it."""
     policy_vehicle = by_vehicle(state.policy.capacities).get(vehicle)
     if policy_vehicle is None:
         raise InvalidField("online.profile.capacity", "is required: the policy sets no capacity for this vehicle type")
@@ -77,7 +77,7 @@ def _get_needs(job: job_pb.Job) -> tuple[int, Amounts]:
 
 
 def _iter_own_vehicles(state: MarketState) -> Iterator[VehicleCapacity]:
-    """Yield the vehicle of each courier's latest shift, and those in people's profiles."""
+    """Yield the vehicle from each courier's latest shift, followed by the vehicles listed in profiles."""
     for courier in state.couriers.values():
         yield VehicleCapacity(vehicle_type=courier.profile.vehicle_type, capacity=courier.profile.capacity)
     for person_id in state.people.profiles:
@@ -85,7 +85,7 @@ def _iter_own_vehicles(state: MarketState) -> Iterator[VehicleCapacity]:
 
 
 def _iter_profile_vehicles(state: MarketState, person_id: str) -> Iterator[VehicleCapacity]:
-    """Yield the vehicles in a person's profile. Amounts that it leaves out are those of the policy."""
+    """Yield the vehicles in a person's profile, taking any missing capacity fields from the policy."""
     if person_id not in state.people.profiles:
         return
 

@@ -26,7 +26,7 @@ WAITING_STATES = {"queued", "offered"}
 # A cancellation after a shorter wait counts as a change of plan rather than as poor service.
 MIN_ABANDONED_UNASSIGNED_S = 120
 MIN_ABANDONED_ASSIGNED_S = 600
-# Lost jobs are reported by H3 cells of about 36 km², and never singly, so that they reveal no address.
+# To avoid revealing addresses, lost jobs are aggregated into H3 cells of about 36 km² and never reported individually.
 LOSS_RESOLUTION = 6
 MIN_AREA_LOSSES = 3
 MAX_LOSS_AREAS = 5
@@ -44,7 +44,7 @@ ROUND_RESULTS = ("solved", "fallback", "overtaken", "held", "bundled", "truncate
 
 @dataclass(slots=True)
 class ClientWaits:
-    """Seconds from when a job is due to its acceptance, and to its pickup, and the number of waits given up."""
+    """Client wait times in seconds, from a job's due time to acceptance and to pickup, plus abandoned job counts."""
 
     accept: Histogram = field(default_factory=Histogram)
     pickup: Histogram = field(default_factory=Histogram)
@@ -56,7 +56,7 @@ class ClientWaits:
     def add_cancelled(self, body: events_pb.JobCancelled, records: Records) -> None:
         job = records.jobs[body.job_id]
         min_wait_s = MIN_ABANDONED_ASSIGNED_S if body.courier_id else MIN_ABANDONED_UNASSIGNED_S
-        # A parcel may wait for hours, and a courier who is at the pickup has come.
+        # Not abandonment if the courier has already arrived, or for parcels, which routinely wait for hours.
         if (
             job.state not in ("quoted", "at_pickup")
             and not job.is_parcel
@@ -81,7 +81,7 @@ class ClientWaits:
             del self.losses[0]
 
     def count_losses(self, now_us: int) -> dict[str, int]:
-        """Count the last hour's lost jobs in the areas that lost the most."""
+        """Return the number of jobs lost in the last hour in each of the worst-affected areas."""
         counts = Counter(area for time_us, area in self.losses if time_us > now_us - HOUR_US)
         return {area: count for area, count in counts.most_common(MAX_LOSS_AREAS) if count >= MIN_AREA_LOSSES}
 
@@ -165,12 +165,12 @@ declare_market_metrics(
 )
 
 
-# --- Reports of progress
+# --- Progress reports
 
 
 @dataclass(slots=True)
 class ProgressReports:
-    """The number of implausible reports, by the check that they failed."""
+    """Counts of implausible progress reports, by failed check."""
 
     flags: Counter[str] = field(default_factory=Counter)
 
@@ -196,10 +196,10 @@ declare_market_metrics(
 
 @dataclass(slots=True, kw_only=True)
 class LastRound:
-    """The sizes and results of the last round.
+    """The size and results of the latest round.
 
     Attributes:
-        held: The number of jobs that have a courier but may wait for a better one.
+        held: The number of jobs that were matched but held back to wait for a better courier.
         bundled: The number of jobs that share a courier.
     """
 
@@ -214,13 +214,12 @@ class LastRound:
 
 @dataclass(slots=True)
 class Rounds:
-    """Results of all rounds together.
+    """Cumulative results of all rounds.
 
     Attributes:
-        results: Counts by the label ``result`` of the metric gig_rounds.
-        last: The last round, or None before the first.
-        removed: The number of couriers that each eligibility filter removed from the jobs that the last round left
-            unmatched.
+        results: Counts keyed by the ``result`` label of the gig_rounds metric.
+        last: The latest round, or None if there hasn't been one.
+        removed: How many couriers each eligibility filter excluded for the jobs left unmatched in the latest round.
     """
 
     results: Counter[str] = field(default_factory=Counter)

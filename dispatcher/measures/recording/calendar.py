@@ -13,23 +13,23 @@ from dispatcher.measures.records.couriers import Totals
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 
-# The records of couriers who have been offline for this long are deleted. The measure ``exits`` follows couriers for
-# 28 days after the end of a week, so it needs 35 days.
+# A courier's record is deleted after they have been offline for this long. The ``exits`` measure tracks couriers for
+# 28 days after a week ends, so 35 days are needed.
 FORGOTTEN_AFTER_US = 35 * DAY_US
-# The events with which a job or a review begins.
+# The events that start a job or a review.
 BEGINNINGS = ("job_quoted", "job_placed", "review_opened")
 
 
 @dataclass(frozen=True, slots=True)
 class EndedWeek:
-    """A week that has ended. ``totals``: the week's work of every courier in the records, by id."""
+    """A completed week. ``totals`` maps each known courier's ID to their work in that week."""
 
     end_us: int
     totals: dict[str, Totals]
 
 
 def count_couriers_time(records: Records, courier_ids: Iterable[str], now_us: int) -> None:
-    """Count the time and the distances of some couriers up to ``now_us``."""
+    """Bring the given couriers' time and distance totals up to ``now_us``."""
     records.distances.update()
     for courier_id in courier_ids:
         courier = records.couriers[courier_id]
@@ -39,7 +39,7 @@ def count_couriers_time(records: Records, courier_ids: Iterable[str], now_us: in
 
 
 def assign_to_window(event: events_pb.Event, kind: str, records: Records) -> bool:
-    """Return whether an event belongs to the window. Remember the jobs and the reviews that begin outside it."""
+    """Return whether an event belongs to the window, keeping track of jobs and reviews that start outside it."""
     is_inside = records.now_us in records.window
     if (is_inside and not records.outside_ids) or not kind:
         return is_inside
@@ -52,14 +52,14 @@ def assign_to_window(event: events_pb.Event, kind: str, records: Records) -> boo
         return is_inside
 
     if kind in BEGINNINGS and is_inside:
-        records.outside_ids.difference_update(subject_ids)  # the job's quote may be older
+        records.outside_ids.difference_update(subject_ids)  # the job may have been quoted before the window
     elif kind in BEGINNINGS:
         records.outside_ids.update(subject_ids)
     return not records.outside_ids.issuperset(subject_ids)
 
 
 def end_week(records: Records) -> EndedWeek:
-    """Return the week that ended at ``week_end_us``, and begin the next one for every courier."""
+    """Close the week that ends at ``week_end_us``, start a new one for every courier, and return the closed week."""
     count_couriers_time(records, records.couriers, records.week_end_us)
 
     totals = {}
@@ -70,7 +70,7 @@ def end_week(records: Records) -> EndedWeek:
 
 
 def forget_couriers(records: Records) -> None:
-    """Delete the records of couriers who have been offline for long; their time stays in the sums."""
+    """Delete the records of long-inactive couriers. Their time still counts towards the market totals."""
     cutoff_us = records.week_end_us - FORGOTTEN_AFTER_US
     absent_ids = [
         courier_id
@@ -83,5 +83,5 @@ def forget_couriers(records: Records) -> None:
 
 
 def find_week(records: Records, now_us: int) -> tuple[int, int]:
-    """Return the start and the end of the market's week around a time."""
+    """Return the start and end of the week that contains ``now_us``, in the market's time zone."""
     return find_period_around(now_us, WEEK_US, records.policy.zone)

@@ -22,7 +22,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 
 Correction = transparency_pb.Intervention | events_pb.ShiftRevised
 
-# --- Shifts, positions, zone queues and pay without a job
+# --- Shifts, positions, zone queues and pay outside jobs
 
 
 def record_courier_online(body: events_pb.CourierOnline, records: Records) -> None:
@@ -37,7 +37,7 @@ def record_courier_online(body: events_pb.CourierOnline, records: Records) -> No
         record_milestone(body, records)
 
     courier.vehicle = body.profile.vehicle_type
-    courier.phase = courier.jobs.get(courier.lead, WAITING)  # goods can stay from the last shift
+    courier.phase = courier.jobs.get(courier.lead, WAITING)  # they may still have goods from their last shift
     courier.counted_us = now_us
     courier.idle_since_us = now_us
     courier.shift_start_us = now_us
@@ -67,11 +67,11 @@ def record_courier_offline(body: events_pb.CourierOffline, records: Records) -> 
     del records.online[body.courier_id]
 
     amount = settle_time(records, courier, body, courier.at_shift_start)
-    if courier.accrued_wages:  # the wages in the ledger replace them
+    if courier.accrued_wages:  # reverse the accrual now that the actual wages have been posted
         records.money.add_pay([("wages", -courier.accrued_wages)], courier)
     courier.spread_pay(amount - courier.accrued_wages, courier.at_shift_start)
 
-    courier.on_break = True  # goods that they keep can still be delivered or handed over
+    courier.on_break = True  # stop counting time, even if they later deliver or hand over remaining goods
     courier.waged_us = 0
     courier.accrued_wages = 0
     courier.at_shift_start = courier.totals()
@@ -107,12 +107,12 @@ def record_pay_without_job(
     body: events_pb.TipAdded | events_pb.ReviewDecided | events_pb.ReservationEnded,
     records: Records,
 ) -> None:
-    """Record a tip, or the compensation for a reservation."""
+    """Record a tip or compensation for a reservation."""
     settle(records, body.postings)
 
 
 def record_operator_acted(body: events_pb.OperatorActed, records: Records) -> None:
-    """Record a correction of money or of a shift."""
+    """Record an operator's correction to a shift or to the ledger."""
     intervention = body.intervention
     if intervention.HasField("shift"):
         record_shift_correction(intervention, records)
@@ -121,7 +121,7 @@ def record_operator_acted(body: events_pb.OperatorActed, records: Records) -> No
 
 
 def record_shift_correction(correction: Correction, records: Records) -> None:
-    """Record the hours and wages of a corrected shift. No correction removes time spent on jobs."""
+    """Record a corrected shift's hours and wages. Online time is never reduced below the time spent on jobs."""
     courier = records.couriers.get(correction.courier_id)
     change = _compute_correction(correction, records.window)
     records.money.add_pay([("wages", change.earned)], courier)
@@ -142,7 +142,7 @@ def record_shift_correction(correction: Correction, records: Records) -> None:
 
 
 def _compute_correction(correction: Correction, window: Window) -> Totals:
-    """Return the time and the wages that the correction of a shift adds to a window. Breaks are spread evenly."""
+    """Return the time and wages that a shift correction adds within a window, assuming evenly spread breaks."""
     change = Totals()
     for shift, sign in ((correction.shift, 1), (correction.earlier_shift, -1)):
         start_us = timestamp_us(shift.start_time)
@@ -154,7 +154,7 @@ def _compute_correction(correction: Correction, window: Window) -> Totals:
 
 
 def record_round_settled(body: events_pb.RoundSettled, records: Records) -> None:
-    """Record the position updates that the round carries."""
+    """Record the location updates included in a round's event."""
     records.distances.move(
         body.moved_number_deltas[:],
         body.moved_latitude_e7_deltas[:],
@@ -175,14 +175,14 @@ def record_policy_set(body: events_pb.PolicySet, records: Records) -> None:
         for courier in records.couriers.values():
             courier.under_last_policy = courier.totals_since(courier.at_policy_start)
             courier.at_policy_start = courier.totals()
-            if not records.policy.has_period_floor:  # a new floor pays nothing for earlier work
+            if not records.policy.has_period_floor:  # a new floor does not apply to earlier work
                 courier.at_period_start = courier.totals()
 
     records.policy = extract_policy_parameters(body.policy)
     records.distances.planar = records.policy.planar
     record_milestone(body, records)
 
-    # The policy may have another time zone.
+    # The new policy may use a different time zone.
     _, records.week_end_us = find_week(records, records.now_us)
     if not records.couriers:
         records.week_start_us, _ = find_week(records, records.now_us)
@@ -190,7 +190,7 @@ def record_policy_set(body: events_pb.PolicySet, records: Records) -> None:
 
 
 def record_milestone(_body: object, records: Records) -> None:
-    """Record where the present event is on the log, so that a report finds it without a search."""
+    """Record the current event's sequence number, so that reports can find it without scanning the log."""
     records.milestones.append(records.sequence)
 
 
@@ -202,7 +202,7 @@ def record_zones_set(body: events_pb.ZonesSet, records: Records) -> None:
 
 
 def record_review_opened(body: events_pb.ReviewOpened, records: Records) -> None:
-    """Record the opening time, from which the notice before a lockout counts."""
+    """Record when a review was opened, which is the start of the notice period for a lockout."""
     records.open_reviews[body.review.review_id] = records.now_us
 
 
@@ -213,7 +213,7 @@ def record_review_decided(body: events_pb.ReviewDecided, records: Records) -> No
     records.last_review = (review_id, opened_us)
 
 
-# --- The table of handlers
+# --- Handler table
 
 
 RECORDING: dict[str, Callable[[Any, Records], None]] = {

@@ -50,7 +50,7 @@ def record_job_placed(body: events_pb.JobPlaced, records: Records) -> None:
 
 
 def _copy_trip(live_job: LiveJob, job: job_pb.Job, records: Records) -> None:
-    """Copy the places, the distance, the times and the prices of a job to its record."""
+    """Copy a job's locations, distance, times and prices to its record."""
     pickup = job.stops[0].place.position
     dropoff = job.stops[-1].place.position
     live_job.pickup = (pickup.latitude, pickup.longitude)
@@ -80,7 +80,7 @@ def record_stop_changed(body: events_pb.StopChanged, records: Records) -> None:
     if body.job.state == job_pb.JOB_STATE_SCHEDULED:  # the client may have postponed the pickup
         live_job.state = STATE_NAMES[body.job.state]
 
-    # The ETAs were for the old place.
+    # The ETAs referred to the stops before the change.
     live_job.expected_pickup_us = 0
     live_job.expected_dropoff_us = 0
 
@@ -90,7 +90,7 @@ def record_job_queued(body: events_pb.JobQueued, records: Records) -> None:
         records.jobs[body.job_id].state = "queued"
         return
 
-    # The event carries a whole job only if the job had expired. Restore its record; the expiry stays counted.
+    # The event includes the full job only if it had expired. Recreate the record, but keep counting the expiry.
     job = body.job
     live_job = LiveJob(kind=job.kind, state=STATE_NAMES[job.state])
     records.jobs[body.job_id] = live_job
@@ -125,7 +125,7 @@ def record_offer_made(body: events_pb.OfferMade, records: Records) -> None:
         courier.offers_made += 1
         records.offers.made += 1
 
-    # The courier drives to the first pickup once, for all jobs of the offer.
+    # An offer has a single drive to the first pickup, so attribute that distance to the first job only.
     pickup_metres = offer.pickup_distance_metres
     for offered_job in offer.jobs:
         job = records.jobs[offered_job.job_id]
@@ -161,7 +161,7 @@ def record_offer_answered(body: events_pb.OfferAnswered, records: Records) -> No
         for job_id in body.job_ids:
             job = records.jobs[job_id]
             was_open = job.offers.pop(offer_id, None) is not None
-            # The job is not queued again if another courier still has an open offer for it, or has accepted one.
+            # Do not requeue the job if another courier has accepted it or still has an open offer for it.
             if was_open and not job.offers:
                 job.state = "queued"
         return
@@ -207,7 +207,7 @@ def record_job_picked_up(body: events_pb.JobPickedUp, records: Records) -> None:
 
     courier = move_to_phase(records, body.courier_id, body.job_id, ON_JOB, job.picked_up_us)
 
-    # The pay shows whether the free minutes were paid too. Add one minor unit, because rounding can have lowered it.
+    # Infer from the pay whether the free wait time was also paid, allowing one minor unit for rounding.
     pay = body.pay_waiting.minor_units
     covers_wait = pay > 0 and (pay + 1) * 60 * SECOND >= job.at_pickup_us * job.waiting_per_minute
     set_unpaid_waiting(courier, job, job.compute_unpaid_waiting_us(is_paid_from_arrival=covers_wait))
@@ -242,9 +242,9 @@ def record_job_released(body: events_pb.JobReleased, records: Records) -> None:
 
 
 def record_job_handed_over(body: events_pb.JobHandedOver, records: Records) -> None:
-    """Settle with the courier who hands the job over.
+    """Settle the outgoing courier's pay and remove the job from them.
 
-    Afterwards, the job's distance, time and base pay describe only what the next courier does.
+    Once the job is offered again, its distance and base pay cover only the next courier's part of the trip.
     """
     job = records.jobs[body.job_id]
     settle_job(records, job, body.postings)
@@ -258,7 +258,7 @@ def record_job_failed(body: events_pb.JobFailed, records: Records) -> None:
     end_job(records, body.job_id, "failed")
 
 
-# --- Ratings by clients
+# --- Client ratings
 
 
 def record_job_rated(body: events_pb.JobRated, records: Records) -> None:
@@ -267,7 +267,7 @@ def record_job_rated(body: events_pb.JobRated, records: Records) -> None:
 
 
 def record_rating_revised(body: events_pb.RatingRevised, records: Records) -> None:
-    """Update the score after a reviewer has excluded a rating or included it again."""
+    """Update a score after a reviewer excludes or reinstates a rating."""
     rating = body.rating
     half_life_s = records.policy.half_life_s
     age_s = (records.now_us - released_us(rating)) / SECOND
@@ -278,7 +278,7 @@ def record_rating_revised(body: events_pb.RatingRevised, records: Records) -> No
 
 
 def _update_score(rating: rating_pb.Rating, sign: int, weight: float, records: Records) -> None:
-    """Add a rating to its courier's score, or remove it if ``sign`` is -1."""
+    """Add a rating to the courier's score, or remove it if ``sign`` is -1."""
     if rating.rater != job_pb.ACTOR_CLIENT or records.is_after_window:
         return
 

@@ -10,13 +10,13 @@ from geo.travel.models import scalar_great_circle_m
 from gig.v1 import events_pb2 as events_pb
 
 LEG_END_EVENTS = frozenset({"courier_arrived", "job_picked_up", "job_completed", "job_handed_over"})
-# The maximum ratio of road distance to straight-line distance in an estimate. A round trip, or a job with many stops,
-# has a much higher ratio than the roads between two places.
+# Caps the ratio of road distance to straight-line distance in estimates. Round trips and multi-stop jobs have much
+# higher ratios than a direct drive, which would inflate the estimate.
 MAX_CIRCUITY = 1.5
 
 
 def count_leg(event: events_pb.Event, kind: str, records: Records) -> None:
-    """Count the leg that ends with an event. Call this before the event changes the courier's phase."""
+    """Add the distance of the leg that an event ends. Call this before the event changes the courier's phase."""
     body = getattr(event, kind)
     courier = records.couriers.get(getattr(body, "courier_id", ""))
     if courier is None or not records.is_in_window:
@@ -26,7 +26,7 @@ def count_leg(event: events_pb.Event, kind: str, records: Records) -> None:
         metres = event.driven.metres
         loaded_metres = event.driven.loaded_metres
     else:
-        # A job that was handed over has no second pickup event, so the drive to the handover counts at completion.
+        # There is no pickup event after a handover, so the drive to the handover point is counted on completion.
         handover_metres = 0
         if kind == "job_completed":
             handover_metres = records.jobs[event.job_completed.job_id].pickup_metres
@@ -41,10 +41,10 @@ def count_leg(event: events_pb.Event, kind: str, records: Records) -> None:
 
 
 def _estimate_metres(event: events_pb.Event, kind: str, courier: CourierRecord, records: Records) -> int:
-    """Estimate the metres of the leg that ends with an event, for events that do not record them.
+    """Estimate a leg's length in metres, for events that do not record the distance driven.
 
-    The default is the distance that the offer stated. If the courier comes from a stop of another job, and the log
-    still has the positions, use the straight line from that stop times the circuity of the job's own trip.
+    This defaults to the distance in the offer. If the courier is coming from another job's stop and the positions are
+    still in the log, it is the straight-line distance from that stop multiplied by the circuity of this job's trip.
     """
     if kind == "job_handed_over":
         return event.job_handed_over.distance_metres
@@ -61,7 +61,7 @@ def _estimate_metres(event: events_pb.Event, kind: str, courier: CourierRecord, 
     courier.last_stop = end
     job.pickup_metres = 0
 
-    if start is None or (0, 0) in (start, job.pickup, end):  # retention replaces positions by (0, 0)
+    if start is None or (0, 0) in (start, job.pickup, end):  # data retention replaces old positions with (0, 0)
         return offered_metres
     if kind == "job_completed" and start == job.pickup:
         return offered_metres

@@ -12,11 +12,11 @@ from dispatcher.pricing.tariffs import div_round_half_up
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import types_pb2 as types_pb
 
-# --- A courier's time by phase
+# --- Courier time by phase
 
 
 def count_time(records: Records, courier: CourierRecord, now_us: int) -> None:
-    """Count the courier's time up to now. Call this before each change of the courier's phase, offers or queue."""
+    """Count a courier's time up to ``now_us``. Call this before their phase, open offers or queue status change."""
     if now_us > courier.counted_us:
         spent_us = _add_time(records, courier, courier.counted_us, now_us, sign=1)
         courier.counted_us = now_us
@@ -25,7 +25,7 @@ def count_time(records: Records, courier: CourierRecord, now_us: int) -> None:
 
 
 def _add_time(records: Records, courier: CourierRecord, from_us: int, until_us: int, sign: int) -> int:
-    """Add an interval to the courier's present phase, or remove it if ``sign`` is -1. Return the time that counts."""
+    """Add an interval to the courier's current phase, or subtract it if ``sign`` is -1. Return the time counted."""
     if courier.on_break:
         return 0
 
@@ -66,14 +66,14 @@ def _add_time(records: Records, courier: CourierRecord, from_us: int, until_us: 
 
 
 def set_unpaid_waiting(courier: CourierRecord, job: LiveJob, unpaid_us: int) -> None:
-    """Set how much of the wait at a job's pickup has been unpaid so far. A wage covers all of it."""
+    """Set the unpaid wait time so far at a job's pickup. Does nothing for hourly couriers, whose wage covers it."""
     if not courier.is_hourly:
         courier.time.unpaid_waiting_us += unpaid_us - job.unpaid_waiting_us
         job.unpaid_waiting_us = unpaid_us
 
 
 def _accrue_wages(records: Records, courier: CourierRecord, spent_us: int) -> None:
-    """Count wages with the time for which they are owed. The ledger gets them only when the shift ends."""
+    """Accrue wages as the time is worked, since they are not posted to the ledger until the shift ends."""
     courier.waged_us += spent_us
     wages = div_round_half_up(courier.hourly_wage * courier.waged_us, HOUR_US)
     records.money.add_pay([("wages", wages - courier.accrued_wages)], courier)
@@ -81,7 +81,7 @@ def _accrue_wages(records: Records, courier: CourierRecord, spent_us: int) -> No
 
 
 def _revise_time(records: Records, courier: CourierRecord, from_us: int, sign: int) -> None:
-    """Add or remove the counted time since ``from_us``, after a late report. Each part stays in its own week."""
+    """Add or subtract the time counted since ``from_us`` after a late report, splitting it at the start of the week."""
     if from_us < records.week_start_us:
         before = courier.totals()
         _add_time(records, courier, from_us, records.week_start_us, sign)
@@ -92,7 +92,7 @@ def _revise_time(records: Records, courier: CourierRecord, from_us: int, sign: i
 
 
 def end_idle_period(records: Records, courier: CourierRecord, at_us: int) -> None:
-    """Count the courier's wait for jobs, if they are waiting."""
+    """Record the length of the courier's idle period, if they are currently waiting for jobs."""
     if courier.phase == WAITING and not courier.on_break:
         idle_us = records.window.overlap_us(courier.idle_since_us, at_us)
         if idle_us:
@@ -100,7 +100,7 @@ def end_idle_period(records: Records, courier: CourierRecord, at_us: int) -> Non
 
 
 def set_break(records: Records, courier: CourierRecord, at_us: int, *, on_break: bool) -> None:
-    """Begin or end a break as of ``at_us``. Call ``count_time`` first."""
+    """Start or end a break as of ``at_us``. Call ``count_time`` first."""
     at_us = max(at_us, courier.moved_us)
     end_idle_period(records, courier, at_us)
 
@@ -113,7 +113,7 @@ def set_break(records: Records, courier: CourierRecord, at_us: int, *, on_break:
 
 
 def end_shift(records: Records, courier: CourierRecord, at_us: int) -> None:
-    """End the courier's shift as of ``at_us``: later time is not online time. Call ``count_time`` first."""
+    """End the courier's shift as of ``at_us``, discarding any time counted since. Call ``count_time`` first."""
     at_us = max(at_us, courier.moved_us)
     if at_us < courier.counted_us:
         _revise_time(records, courier, at_us, sign=-1)
@@ -124,9 +124,9 @@ def end_shift(records: Records, courier: CourierRecord, at_us: int) -> None:
 
 
 def move_job(courier: CourierRecord, job_id: str, phase: int, at_us: int) -> None:
-    """Set the phase of one of the courier's jobs. WAITING means that the courier no longer has the job.
+    """Set the phase of one of a courier's jobs. Passing WAITING removes the job from the courier.
 
-    A courier with several jobs is in the phase of the one furthest along.
+    A courier with several jobs takes the phase of the job that is furthest along.
     """
     jobs = courier.jobs
     old_phase = courier.phase
@@ -154,17 +154,17 @@ def move_job(courier: CourierRecord, job_id: str, phase: int, at_us: int) -> Non
 
 
 def catch_up_courier(records: Records, courier_id: str) -> CourierRecord:
-    """Count a courier's time up to now, and return the record."""
+    """Count a courier's time up to now and return their record."""
     courier = records.couriers[courier_id]
     count_time(records, courier, records.now_us)
     return courier
 
 
 def move_to_phase(records: Records, courier_id: str, job_id: str, phase: int, at_us: int) -> CourierRecord:
-    """Move a courier's job to ``phase`` as of ``at_us``. WAITING means that the courier no longer has the job.
+    """Move a courier's job to ``phase`` as of ``at_us``. Passing WAITING removes the job from the courier.
 
-    If the step was reported late, move the time since ``at_us`` from the old phase to the new one. A step counts
-    no earlier than the step before it.
+    If the step was reported late, the time since ``at_us`` is moved from the old phase to the new one. A step is never
+    backdated to before the previous step.
     """
     courier = catch_up_courier(records, courier_id)
     at_us = max(at_us, courier.moved_us)
@@ -181,7 +181,7 @@ def move_to_phase(records: Records, courier_id: str, job_id: str, phase: int, at
 
 
 def take_from_courier(records: Records, job_id: str, job: LiveJob, at_us: int) -> None:
-    """Remove an unfinished job from its courier. Without a pickup, no pay line covers the wait there."""
+    """Remove an unfinished job from its courier. If it was never picked up, the wait at the pickup counts as unpaid."""
     if not job.courier_id:
         return
 
@@ -196,7 +196,7 @@ def take_from_courier(records: Records, job_id: str, job: LiveJob, at_us: int) -
 
 
 def settle(records: Records, postings: types_pb.Postings) -> Payment:
-    """Add the postings of the present event, and return their sums."""
+    """Total an event's postings and return the result, adding it to the records if the event is in the window."""
     payment = Payment(postings)
     if records.is_in_window:
         records.money.add(payment, records.couriers.get(payment.courier_id))
@@ -206,7 +206,7 @@ def settle(records: Records, postings: types_pb.Postings) -> Payment:
 def settle_job(records: Records, job: LiveJob, postings: types_pb.Postings) -> None:
     payment = settle(records, postings)
     job.net_fare = payment.fare - payment.tax
-    job.pay += payment.pay  # a handover may have paid a part already
+    job.pay += payment.pay  # some of it may already have been paid at a handover
 
     if courier := records.couriers.get(payment.courier_id):
         if records.is_in_window:
@@ -218,7 +218,7 @@ def settle_job(records: Records, job: LiveJob, postings: types_pb.Postings) -> N
 def settle_time(
     records: Records, courier: CourierRecord, body: events_pb.CourierOffline | events_pb.PeriodSettled, start: Totals
 ) -> int:
-    """Add the window's part of the wages or the top-up for all work since ``start``. Return it in minor units."""
+    """Record and return the window's share of the wages or top-up for the work since ``start``, in minor units."""
     work = courier.totals_since(start)
     if not work.outside_us:
         share = 1.0 if work.online_us or records.is_in_window else 0.0
@@ -233,9 +233,9 @@ def settle_time(
 
 
 def _compute_top_up_share(top_up: types_pb.PriceLine, work: Totals) -> float:
-    """Return the share of a top-up that raises the window's work to the floor.
+    """Return the fraction of a top-up needed to bring the work inside the window up to the pay floor.
 
-    Divided by time alone, the top-up for idle hours after a trace would seem to raise the pay of its busy hours.
+    If it were split by time alone, the top-up for idle hours after a trace ends would inflate pay in the busy hours.
     """
     if counts_only_jobs(top_up.why):
         time_share = _compute_time_share(work.engaged_us, work.outside_engaged_us)
@@ -248,7 +248,7 @@ def _compute_top_up_share(top_up: types_pb.PriceLine, work: Totals) -> float:
 
 
 def _compute_time_share(inside_us: int, outside_us: int) -> float:
-    # A late report can remove time from before the last settlement, so either time can be negative.
+    # A late report can subtract time from before the last settlement, so either value can be negative.
     return inside_us / (inside_us + max(outside_us, 0)) if inside_us > 0 else 0.0
 
 

@@ -10,12 +10,12 @@ from dispatcher.core.times import SECOND
 from dispatcher.measures.records.policy_parameters import PolicyParameters
 from ratings.book import compute_margin
 
-# The phases of a courier's online time, after the pay rules of New York's Taxi and Limousine Commission.
+# The phases of a courier's online time, based on the New York Taxi and Limousine Commission's pay rules.
 WAITING, EN_ROUTE, AT_PICKUP, ON_JOB = range(4)
-# The names of the phases in metrics and JSON, which are a stable interface, and their names on pages.
+# Maps each phase's stable name, used in metrics and JSON, to its display name.
 PHASE_TEXTS = {"P1": "waiting for jobs", "P2": "en route to pickup", "P2w": "waiting at pickup", "P3": "on job"}
 PHASES = tuple(PHASE_TEXTS)
-# The states of couriers online in metrics and JSON.
+# The state names used for online couriers in metrics and JSON, indexed by phase.
 STATES = ("free", "to_pickup", "at_pickup", "with_job")
 
 
@@ -24,7 +24,7 @@ STATES = ("free", "to_pickup", "at_pickup", "with_job")
 
 @dataclass(slots=True)
 class Corrections:
-    """The market's corrections for rater leniency: their sum in stars, and the number of client ratings that count."""
+    """Market-wide totals for rater leniency corrections: the stars added and the number of client ratings counted."""
 
     stars: float = 0.0
     ratings: int = 0
@@ -32,16 +32,16 @@ class Corrections:
 
 @dataclass(slots=True)
 class Score:
-    """A courier's score, by the formulas of ratings/book.py.
+    """A courier's score, calculated with the formulas in ratings/book.py.
 
-    Weights decay, so both sums are as of ``rated_us``.
+    Because weights decay over time, ``weight`` and ``corrected`` are stored as of ``rated_us``.
 
     Attributes:
-        ratings: The number of ratings that count.
-        stars: The score.
-        weight: The sum of the ratings' weights.
-        corrected: The weighted sum of the stars that corrections added.
-        rated_us: The time of the last rating, in Unix microseconds.
+        ratings: The number of ratings that count towards the score.
+        stars: The score, in stars.
+        weight: The total weight of those ratings.
+        corrected: The weighted sum of leniency corrections, in stars.
+        rated_us: The time of the latest rating, in Unix microseconds.
     """
 
     ratings: int = 0
@@ -51,7 +51,7 @@ class Score:
     rated_us: int = 0
 
     def compute_decay(self, policy: PolicyParameters, now_us: int) -> float:
-        """Return the factor by which weights have decreased since the last rating."""
+        """Return the decay factor for the time elapsed since the latest rating."""
         if policy.half_life_s is None or not self.rated_us:
             return 1.0
 
@@ -59,9 +59,9 @@ class Score:
         return float(0.5 ** (age_s / policy.half_life_s))
 
     def compute_correction(self, market: Corrections, policy: PolicyParameters, now_us: int) -> float:
-        """Return the stars that corrections for leniency have added to the score.
+        """Return how many stars leniency corrections have added to the score.
 
-        With the prior's weight k and the mean correction m in the market: (k m + corrected) / (k + weight).
+        This is (k × m + corrected) / (k + weight), where k is the prior weight and m is the market's mean correction.
         """
         decay = self.compute_decay(policy, now_us)
         weight = self.weight * decay
@@ -76,21 +76,21 @@ class Score:
         return (policy.prior_weight * market_mean + corrected) / total_weight
 
     def compute_weight(self, policy: PolicyParameters, now_us: int) -> float:
-        """Return the weight of the prior plus the decayed weights of the ratings."""
+        """Return the prior weight plus the ratings' decayed weights."""
         return policy.prior_weight + self.weight * self.compute_decay(policy, now_us)
 
     def compute_bound(self, policy: PolicyParameters, now_us: int) -> float:
-        """Return the score plus its margin for chance, which rules on standing compare with their thresholds."""
+        """Return the score plus its margin of error. Standing rules compare this bound with their thresholds."""
         return self.stars + compute_margin(self.compute_weight(policy, now_us))
 
     def count_one_stars_to_review(self, threshold: float, policy: PolicyParameters, now_us: int) -> int:
-        """Return how many ratings of one star would make the rule with this threshold act; 0 if it does already."""
+        """Return how many more one-star ratings would trigger the rule at ``threshold``, or 0 if it already applies."""
         missing_ratings = max(policy.review_min_ratings - self.ratings, 0)
         if threshold <= 1 or self.compute_bound(policy, now_us) < threshold:
             return missing_ratings
 
-        # With n such ratings and root = √(weight + n), the bound is 1 + (stars - 1) × weight / root² + margin / root.
-        # Solve for the root at which it equals the threshold.
+        # After n one-star ratings, the bound is 1 + (stars - 1) × weight / root² + margin / root, where
+        # root = √(weight + n). Set this equal to the threshold and solve for root.
         weight = self.compute_weight(policy, now_us)
         margin = compute_margin(1.0)
         discriminant = margin**2 + 4 * (threshold - 1) * max(self.stars - 1, 0) * weight
@@ -103,16 +103,16 @@ class Score:
 
 @dataclass(slots=True, kw_only=True)
 class TimeSpent:
-    """Online time in microseconds. The breaks of couriers who are paid by the hour are not online time.
+    """A breakdown of online time, in microseconds. Hourly couriers' breaks are excluded.
 
     Attributes:
-        phases_us: The time in each phase.
-        with_offer_us: The time with an open offer.
-        commanded_us: Waiting for jobs while the courier has an open offer or is in a zone's queue.
-        unpaid_waiting_us: Waiting at pickups that is not paid.
-        unpaid_driving_us: Driving to pickups of jobs that ended without pay.
-        waged_waiting_us: Waiting for jobs while paid by the hour.
-        waged_driving_us: Driving to pickups while paid by the hour.
+        phases_us: Time in each phase.
+        with_offer_us: Time with an open offer.
+        commanded_us: Unpaid on-duty time spent waiting for jobs, either with an open offer or in a zone queue.
+        unpaid_waiting_us: Unpaid time spent waiting at pickups.
+        unpaid_driving_us: Time spent driving to the pickup for jobs that ended without pay.
+        waged_waiting_us: Time spent waiting for jobs while on an hourly wage.
+        waged_driving_us: Time spent driving to pickups while on an hourly wage.
     """
 
     phases_us: list[int] = field(default_factory=lambda: [0, 0, 0, 0])
@@ -142,7 +142,7 @@ class TimeSpent:
         return sum(self.phases_us)
 
     def unpaid_s(self) -> dict[str, float]:
-        """Return the seconds online that no pay line covers, by cause."""
+        """Return the online time that is not covered by any pay line, in seconds, keyed by cause."""
         return {
             "waiting_for_work": (self.phases_us[WAITING] - self.waged_waiting_us) / SECOND,
             "driving_to_pickup": (self.phases_us[EN_ROUTE] - self.waged_driving_us - self.unpaid_driving_us) / SECOND,
@@ -151,7 +151,7 @@ class TimeSpent:
         }
 
     def commanded_s(self) -> dict[str, float]:
-        """Return the seconds at the platform's command, by whether a pay line covers them: "true" or "false"."""
+        """Return the on-duty time in seconds, split into paid ("true") and unpaid ("false")."""
         unpaid_us = self.commanded_us + self.phases_us[EN_ROUTE] - self.waged_driving_us + self.unpaid_waiting_us
         paid_us = (
             self.phases_us[AT_PICKUP]
@@ -163,15 +163,15 @@ class TimeSpent:
         return {"true": paid_us / SECOND, "false": unpaid_us / SECOND}
 
 
-# --- The record
+# --- Courier record
 
 
 @dataclass(slots=True)
 class Totals:
-    """A courier's work up to a moment: microseconds, minor units without tips, metres.
+    """Running totals of a courier's work. Times are in microseconds, and amounts are in minor units excluding tips.
 
-    ``job_pay`` is the part of ``earned`` that jobs paid. The fields ``outside_*`` have the time online, the engaged
-    time and the pay of jobs that do not belong to the window.
+    ``job_pay`` is the part of ``earned`` that came from jobs. The ``outside_*`` fields track the online time, engaged
+    time and job pay that fall outside the window.
     """
 
     online_us: int = 0
@@ -184,7 +184,7 @@ class Totals:
     outside_job_pay: int = 0
 
     def add(self, work: Totals) -> None:
-        """Add the time and the earnings of other work."""
+        """Add the online time, engaged time and earnings from ``work`` to these totals."""
         self.online_us += work.online_us
         self.engaged_us += work.engaged_us
         self.earned += work.earned
@@ -192,55 +192,55 @@ class Totals:
 
 @dataclass(slots=True, kw_only=True)
 class CourierRecord:
-    """Sums since the courier was first online. Times are in Unix microseconds, amounts in minor units."""
+    """A courier's state and their totals since first coming online. Times are in microseconds, money in minor units."""
 
     number: int
     vehicle: int = 0
     last_seen_us: int = 0
 
-    # The present phase, the time up to which it has been counted, and the time of the last step of a job.
+    # The current phase, the timestamp up to which it has been counted, and the timestamp of the latest job step.
     phase: int = WAITING
     counted_us: int = 0
     moved_us: int = 0
-    # The phases of jobs in progress, and the job that is furthest along. Time counts for this job.
+    # The phase of each job in progress. Time is attributed to the lead job, which is the one furthest along.
     jobs: dict[str, int] = field(default_factory=dict)
     lead: str = ""
-    # The last stop of the jobs in progress, in degrees. Only events that record no legs need it.
+    # The last stop visited for the jobs in progress, in degrees. Used only to estimate legs that events do not record.
     last_stop: tuple[float, float] | None = None
     shift_start_us: int = 0
     idle_since_us: int = 0
     open_offers: int = 0
     in_queue: bool = False
     on_break: bool = False
-    # The wage of the latest shift. Until the shift ends: its time, and the wages that have accrued for it.
+    # The latest shift's hourly wage, and the time worked and wages accrued so far. The last two reset when it ends.
     hourly_wage: int = 0
     waged_us: int = 0
     accrued_wages: int = 0
 
     time: TimeSpent = field(default_factory=TimeSpent)
-    # The time that operators have added by correcting shifts. It counts for hourly earnings, but has no phase.
+    # Time added by shift corrections. It counts towards hourly earnings, but is not assigned to a phase.
     corrected_us: int = 0
-    # As in Totals.
+    # See Totals.
     job_pay: int = 0
     outside_us: int = 0
     outside_engaged_us: int = 0
     outside_job_pay: int = 0
     metres: float = 0.0
-    # By pay line; ``earned`` is their sum without tips.
+    # Pay keyed by pay line. ``earned`` is the total, excluding tips.
     pay: dict[str, int] = field(default_factory=dict)
     earned: int = 0
     offers_made: int = 0
-    # By outcome.
+    # Offer counts, keyed by outcome.
     offers: dict[str, int] = field(default_factory=dict)
     jobs_done: int = 0
     score: Score = field(default_factory=Score)
 
-    # Totals when the present week began, and when the policy in force began.
+    # Totals at the start of the current week, and when the current policy took effect.
     at_week_start: Totals = field(default_factory=Totals)
     at_policy_start: Totals = field(default_factory=Totals)
     # The work done while the previous policy was in force.
     under_last_policy: Totals = field(default_factory=Totals)
-    # Totals when a shift, and a pay period, were last settled.
+    # Totals as of the last shift settlement and the last pay period settlement.
     at_shift_start: Totals = field(default_factory=Totals)
     at_period_start: Totals = field(default_factory=Totals)
 
@@ -263,7 +263,7 @@ class CourierRecord:
         )
 
     def totals_since(self, earlier: Totals) -> Totals:
-        """Return the difference between the present totals and earlier ones."""
+        """Return the work done since the ``earlier`` totals were taken."""
         totals = self.totals()
         return Totals(
             online_us=totals.online_us - earlier.online_us,
@@ -277,13 +277,13 @@ class CourierRecord:
         )
 
     def under_both_policies(self) -> tuple[Totals, Totals]:
-        """Return the work under the policy before the present one, and under the present one."""
+        """Return the work done under the previous policy and under the current one."""
         return replace(self.under_last_policy), self.totals_since(self.at_policy_start)
 
     def spread_pay(self, amount: int, start: Totals) -> None:
-        """Divide minor units that were just paid for all work since ``start`` among weeks and policies, by time online.
+        """Apportion a payment for the work since ``start`` across weeks and policies, in proportion to online time.
 
-        Otherwise the top-up of a past week, or of a past policy, would seem to raise the pay of the present one.
+        ``amount`` is in minor units. Without this, a top-up for a past week or policy would inflate current pay.
         """
         covered_us = self.totals_since(start).online_us
         if covered_us <= 0:

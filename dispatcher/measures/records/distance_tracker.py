@@ -13,24 +13,24 @@ from dispatcher.core.ids import MAX_NEW_ROWS
 from geo.travel.models import EARTH_RADIUS_M
 from geo.units import E7, Bools, Floats, Ints
 
-# Metres per fixed-point unit (1e-7 degrees) on a great circle, and per unit on a plane, which has the same encoding.
+# Metres per fixed-point unit, on a great circle (1e-7 degrees) and on a plane, which uses the same encoding.
 METRES_PER_UNIT = EARTH_RADIUS_M * np.pi / 180 / E7
 PLANE_METRES_PER_UNIT = 1 / E7
 RADIANS_PER_UNIT = np.pi / 180 / E7
-# Steps are multiples of 2^-20 m. Floats add those exactly, so a sum does not depend on when the measures were read.
+# Steps are rounded to multiples of 2^-20 m, which floats sum exactly, so totals do not depend on when they are read.
 PARTS_OF_METRE = 2.0**20
 INITIAL_SIZE = 64
 MAX_PENDING_CHANGES = 8192
 
-# The kinds of changes.
-MOVED = 0  # the courier has moved
-FREE_AT = 1  # is free at this position
-FREE = 2  # is free at an unknown position
-BUSY = 3  # has a job
-ONLINE = 4  # begins a shift at this position
-OFFLINE = 5  # ends the shift
+# Kinds of change.
+MOVED = 0  # the courier moved
+FREE_AT = 1  # became free at the given position
+FREE = 2  # became free at an unknown position
+BUSY = 3  # took on a job
+ONLINE = 4  # started a shift at the given position
+OFFLINE = 5  # ended their shift
 
-# Arrays are lists in JSON.
+# Arrays are serialised as JSON lists.
 AS_LIST = PlainSerializer(lambda array: array.tolist())
 IntArray = Annotated[Ints, PlainValidator(lambda rows: np.array(rows, np.int64)), AS_LIST]
 BoolArray = Annotated[Bools, PlainValidator(lambda row: np.array(row, np.bool_)), AS_LIST]
@@ -39,12 +39,12 @@ FloatArray = Annotated[Floats, PlainValidator(lambda rows: np.array(rows, np.flo
 
 @dataclass(slots=True)
 class Changes:
-    """Changes in the order of the log, as columns.
+    """Pending courier changes in log order, stored as columns.
 
     Attributes:
-        numbers: The courier's number.
+        numbers: The courier numbers.
         kinds: MOVED, FREE_AT, FREE, BUSY, ONLINE or OFFLINE.
-        north, east: A position in 1e-7 degrees. For MOVED, the difference from the previous position.
+        north, east: The position in units of 1e-7 degrees or, for MOVED, the offset from the previous position.
     """
 
     numbers: list[int] = field(default_factory=list)
@@ -61,19 +61,19 @@ class Changes:
 
 @dataclass(slots=True, kw_only=True)
 class DistanceTracker:
-    """Arrays by courier number, up to the last call of ``update``. Positions are 1e-7 degrees, latitude first.
+    """Tracks how far couriers drive without a job, in arrays indexed by courier number and refreshed by ``update``.
 
-    Distances between two positions are straight lines, so couriers drive at least this far.
+    Positions are (latitude, longitude) in 1e-7 degrees. Steps are straight lines, so the distances are lower bounds.
 
     Attributes:
-        logged: Shape (2, n). The last position on the log.
-        start: Shape (2, n). Where the next distance begins. NaN for couriers with a job, and until the next position of
-            couriers who lost a job en route.
-        metres: Shape (n,). The distance driven without a job and not collected yet.
-        busy: Shape (n,). Whether the courier has a job.
-        total_m: The distance that all couriers have driven without a job.
+        logged: The latest position in the log, shape (2, n).
+        start: Where the next step starts, shape (2, n). NaN while a courier has a job. If they lose the job en route,
+            it stays NaN until their next location update.
+        metres: The distance driven without a job since the last ``collect``, shape (n,).
+        busy: Whether the courier has a job, shape (n,).
+        total_m: The total distance driven without a job, across all couriers.
         planar: Whether positions are on a plane.
-        is_counting: Whether moves add to the distances.
+        is_counting: Whether moves currently count towards the distances.
         changes: The changes that ``update`` has not applied yet.
     """
 
@@ -91,11 +91,11 @@ class DistanceTracker:
         self.changes.add(number, ONLINE, latitude_e7, longitude_e7)
 
     def end_shift(self, number: int) -> None:
-        """Forget where a courier is."""
+        """Record the end of a courier's shift, which clears their position."""
         self.changes.add(number, OFFLINE, 0, 0)
 
     def _grow_to(self, number: int) -> None:
-        """Add rows up to this number. Raise ValueError for a number more than MAX_NEW_ROWS beyond the last row."""
+        """Grow the arrays to fit a courier number. Raise ValueError if it is more than MAX_NEW_ROWS past the end."""
         if number > self.metres.size + MAX_NEW_ROWS:
             raise ValueError(f"courier number {number} is too far above the last one")
 
@@ -106,7 +106,7 @@ class DistanceTracker:
             self.busy = np.concatenate([self.busy, np.zeros_like(self.busy)])
 
     def move(self, number_deltas: list[int], north: list[int], east: list[int], is_counted: bool = True) -> None:
-        """Add the position updates of a round. Courier numbers and positions are delta-encoded, as on the log."""
+        """Queue a round's location updates. Courier numbers and positions are delta-encoded, as they are in the log."""
         if is_counted != self.is_counting:
             self.update()
             self.is_counting = is_counted
@@ -121,24 +121,24 @@ class DistanceTracker:
             self.update()
 
     def change(self, number: int, kind: int, latitude: float = 0.0, longitude: float = 0.0) -> None:
-        """Record that a courier becomes busy or free.
+        """Record that a courier has become busy or free.
 
         Args:
             number: The courier's number.
             kind: BUSY, FREE or FREE_AT.
-            latitude: In degrees. Only for FREE_AT.
-            longitude: In degrees. Only for FREE_AT.
+            latitude: The courier's latitude in degrees, used only for FREE_AT.
+            longitude: The courier's longitude in degrees, used only for FREE_AT.
         """
         self.changes.add(number, kind, latitude * E7, longitude * E7)
 
     def collect(self, number: int) -> float:
-        """Return the metres that a courier drove without a job since the last call. Call ``update`` first."""
+        """Return and reset the distance a courier has driven without a job, in metres. Call ``update`` first."""
         metres = float(self.metres[number])
         self.metres[number] = 0.0
         return metres
 
     def update(self) -> None:
-        """Apply the changes of all couriers, each courier's in order."""
+        """Apply all pending changes in one batch, preserving their order for each courier."""
         if not self.changes.kinds:
             return
 
@@ -157,20 +157,20 @@ class DistanceTracker:
         is_move = kinds == MOVED
         is_reset = kinds >= ONLINE  # ONLINE or OFFLINE
 
-        # The logged position after each change: the courier's starting position plus all moves since. The start and
-        # the end of a shift reset it.
+        # The logged position after each change is the courier's starting position plus all moves since then. Starting
+        # or ending a shift resets it.
         deltas = np.where(is_move | is_reset, coordinates, 0.0)
         running_sums = np.cumsum(deltas, axis=1)
         origin_row = np.maximum.accumulate(np.where(is_first | is_reset, rows, 0))
         offsets = np.where(is_reset, 0, self.logged[:, numbers]) + deltas - running_sums
         positions = running_sums + offsets[:, origin_row]
 
-        # Whether the courier has a job after each change. The last change that is not a move decides, if there is one.
+        # Whether the courier has a job after each change, based on their latest change other than a move, if any.
         switch_row = np.maximum.accumulate(np.where(is_move, -1, rows))
         switch_row = np.where(switch_row >= first_row, switch_row, -1)
         busy = np.where(switch_row >= 0, kinds[switch_row] == BUSY, self.busy[numbers])
 
-        # Where the next distance begins, after and before each change.
+        # The starting point for the next step, before and after each change.
         is_unknown = np.where(is_move, busy, (kinds != FREE_AT) & (kinds != ONLINE))
         start_after = np.where(is_unknown, np.nan, np.where(is_move, positions, coordinates))
         start_before = np.where(is_first, self.start[:, numbers], np.roll(start_after, 1, axis=1))
@@ -189,14 +189,14 @@ class DistanceTracker:
 
 
 def compute_step_metres(start: Floats, end: Floats, planar: bool) -> Floats:
-    """Return the metres between points of shape (2, n) in 1e-7 degrees, across the antimeridian if that is shorter."""
+    """Return the distances in metres between (2, n) arrays of points in 1e-7 degrees, wrapping at the antimeridian."""
     north, east = end - start
     if planar:
         metres = PLANE_METRES_PER_UNIT * np.hypot(north, east)
     else:
         east = (east + 180 * E7) % (360 * E7) - 180 * E7
         metres = METRES_PER_UNIT * np.hypot(north, east * np.cos(end[0] * RADIANS_PER_UNIT))
-        metres *= start.any(axis=0) & end.any(axis=0)  # retention leaves (0, 0) in place of a position
+        metres *= start.any(axis=0) & end.any(axis=0)  # data retention replaces old positions with (0, 0)
 
     rounded_metres: Floats = np.rint(metres * PARTS_OF_METRE) / PARTS_OF_METRE
     return rounded_metres

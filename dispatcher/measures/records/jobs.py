@@ -27,28 +27,28 @@ TAX = types_pb.ACCOUNT_TAX
 
 @dataclass(slots=True, kw_only=True)
 class LiveJob:
-    """A job. Amounts are in minor units, times in Unix microseconds, positions in degrees and distances in metres.
+    """The record of an active job, in minor units, microseconds, degrees and metres. Timestamps are in Unix time.
 
     Attributes:
-        due_us: When the client's wait begins: at the placing, or at the due pickup time if that is later.
-        area: The pickup's class of zone or H3 cell.
-        pickup_metres: The accepted offer's distance to the pickup.
-        base_pay: The pay without surge.
+        due_us: When the client's wait starts: the order time or the due pickup time, whichever is later.
+        area: The pickup's zone class or grid cell.
+        pickup_metres: The distance to the pickup in the accepted offer.
+        base_pay: The pay before surge.
         surge_fare: The amount that surge adds to the fare.
         surge_pay: The amount that surge adds to the pay.
-        offer_id: The accepted offer.
-        offers: The distance to the pickup by open offer; 0 for all but the first job of an offer.
-        free_waiting_us: The offer's free waiting time; 0 if no waiting is paid.
-        waiting_per_minute: The offer's rate for waiting; 0 if no waiting is paid.
-        has_ready_estimate: Whether the market estimated the ready time. A wait for it has no free minutes.
-        expected_pickup_us: The ETA of the pickup at acceptance; 0 if not known.
-        expected_dropoff_us: The ETA of the drop-off at acceptance; 0 if not known.
-        promise_us: The market's learned promise; 0 without one.
-        promise_probability: The published probability of the promise; 0 without one.
-        to_pickup_us: The time that the courier spent en route to the pickup.
-        at_pickup_us: The time that the courier spent waiting at the pickup.
-        unpaid_waiting_us: The part of that wait that has been counted as unpaid.
-        on_job_us: The time that couriers spent on the job. Of several jobs at once, only one gets the time.
+        offer_id: The accepted offer's ID.
+        offers: Maps each open offer's ID to its pickup distance, which is 0 unless this is the offer's first job.
+        free_waiting_us: The offer's free wait time; 0 if waiting is unpaid.
+        waiting_per_minute: The offer's waiting rate; 0 if waiting is unpaid.
+        has_ready_estimate: Whether the market estimated the ready time, in which case there is no free wait time.
+        expected_pickup_us: The pickup ETA when the offer was accepted; 0 if unknown.
+        expected_dropoff_us: The drop-off ETA when the offer was accepted; 0 if unknown.
+        promise_us: The promised arrival time, which the market learns from past jobs; 0 if there is none.
+        promise_probability: The published probability of keeping the promise; 0 if there is none.
+        to_pickup_us: The time the courier spent en route to the pickup.
+        at_pickup_us: The time the courier spent waiting at the pickup.
+        unpaid_waiting_us: How much of that wait has been counted as unpaid.
+        on_job_us: The time spent on the job after pickup. If a courier has several jobs, only one accrues time.
     """
 
     kind: int
@@ -79,25 +79,25 @@ class LiveJob:
     unpaid_waiting_us: int = 0
     on_job_us: int = 0
     picked_up_us: int = 0
-    # Known once the job has ended: the fare without tax, and the pay without tips.
+    # Set when the job ends. The fare excludes tax, and the pay excludes tips.
     ended_us: int = 0
     net_fare: int = 0
     pay: int = 0
 
     def compute_unpaid_waiting_us(self, *, is_paid_from_arrival: bool) -> int:
-        """Return the part of the wait at the pickup that the offer leaves unpaid."""
+        """Return how much of the wait at the pickup is unpaid under the offer's terms."""
         if not self.waiting_per_minute:
             return self.at_pickup_us
         return 0 if is_paid_from_arrival else min(self.at_pickup_us, self.free_waiting_us)
 
     def compute_wait_s(self, until_us: int) -> float:
-        """Return how long the client has waited at a time. A booking does not wait before it is due."""
+        """Return how long the client has been waiting as of ``until_us``. A booking's wait starts when it is due."""
         return max(until_us - self.due_us, 0) / SECOND
 
 
 @dataclass(slots=True)
 class Offers:
-    """Offers since the log began. ``open``: the time of each open offer in Unix microseconds, by offer id."""
+    """Cumulative offer counts. ``open`` maps each open offer's ID to the time it was made, in Unix microseconds."""
 
     made: int = 0
     open: dict[str, int] = field(default_factory=dict)
@@ -105,14 +105,14 @@ class Offers:
 
 
 class Payment:
-    """The sums of one event's postings, in minor units. All pay of an event is for one courier.
+    """The totals of one event's postings, in minor units. An event pays at most one courier.
 
     Attributes:
-        fare: The fare with tax, without tips.
-        tax: The tax in the fare.
-        pay: The pay without tips.
-        courier_id: The courier who is paid, or an empty string.
-        lines: The courier's pay lines with their amounts, including tips.
+        fare: The fare, including tax but excluding tips.
+        tax: The tax included in the fare.
+        pay: The courier's pay, excluding tips.
+        courier_id: The ID of the courier being paid, or an empty string.
+        lines: The courier's (pay line, amount) pairs, including tips.
     """
 
     def __init__(self, postings: types_pb.Postings) -> None:
@@ -124,7 +124,7 @@ class Payment:
 
         # A slice is faster to iterate than the repeated field.
         for leg in postings.legs[:]:
-            if leg.line == EXPENSE:  # neither a fare nor earnings
+            if leg.line == EXPENSE:  # expenses count as neither fares nor earnings
                 continue
 
             account = leg.account
@@ -144,12 +144,12 @@ class Payment:
 
 @dataclass(slots=True)
 class MoneyTotals:
-    """Amounts in minor units.
+    """Market-wide fare and pay totals, in minor units.
 
     Attributes:
-        fares: What clients have paid, with tax and after refunds, without tips and expenses.
-        net_fares: The same without tax.
-        pay: The earnings of couriers, by pay line. Wages count as they accrue.
+        fares: The amount charged to clients, including tax and net of refunds. Tips and expenses are excluded.
+        net_fares: The same amount, excluding tax.
+        pay: Courier earnings, keyed by pay line. Wages are counted as they accrue.
     """
 
     fares: int = 0
@@ -162,7 +162,7 @@ class MoneyTotals:
         self.add_pay(payment.lines, courier)
 
     def add_pay(self, lines: list[tuple[str, int]], courier: CourierRecord | None) -> None:
-        """Add pay lines with their amounts. ``courier`` is None if their record has been deleted."""
+        """Add (pay line, amount) pairs to the market's totals, and to the courier's if their record still exists."""
         for line, amount in lines:
             self.pay[line] += amount
             if courier is not None:

@@ -1,4 +1,4 @@
-"""Courier time for Prometheus, which cannot revise the samples that it has stored."""
+"""Smooth out revisions to courier time for Prometheus, which cannot amend samples it has already stored."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from dispatcher.measures.records.couriers import AT_PICKUP, EN_ROUTE, ON_JOB, WA
 
 
 class PacedTime:
-    """Follows the market's time totals, and spreads each revision over the online time that comes after it.
+    """Tracks the market's time totals, spreading each revision over subsequent online time.
 
-    A late report or a cancellation reclassifies time that has already been exported. Applied at once, it would move
-    minutes of work into a window of seconds. Instead, the overstated part pauses and the understated part catches up,
-    so no part falls, and together they grow no faster than online time.
+    A late report or a cancellation reclassifies time that has already been exported. Applying it immediately would
+    shift minutes of work within seconds. Instead, the overstated category pauses while the understated one catches up,
+    so no category ever decreases, and together they grow no faster than online time.
     """
 
     def __init__(self) -> None:
@@ -20,7 +20,7 @@ class PacedTime:
         self._online_us = 0
 
     def advance_to(self, time: TimeSpent) -> TimeSpent:
-        """Divide the online time since the last call among the parts that lag behind ``time``. Return the totals."""
+        """Distribute the online time since the last call to the categories that trail ``time``; return the totals."""
         targets_us = _split(time)
         parts_us = self._parts_us or targets_us
         lags_us = [max(target - part, 0) for target, part in zip(targets_us, parts_us, strict=True)]
@@ -33,7 +33,7 @@ class PacedTime:
 
 
 def _split(time: TimeSpent) -> list[int]:
-    """Split online time into disjoint parts. Every exported total is a sum of some of them."""
+    """Split online time into disjoint categories. Every exported total is the sum of one or more of them."""
     return [
         time.phases_us[WAITING] - time.commanded_us - time.waged_waiting_us,
         time.commanded_us,

@@ -16,16 +16,16 @@ REVIEW = policy_pb.STANDING_LEVEL_UNDER_REVIEW
 
 @dataclass(slots=True, kw_only=True)
 class PolicyParameters:
-    """The parameters of a policy.
+    """The subset of a policy that the measures use.
 
     Attributes:
-        hourly_floors: The hourly floor in minor units, by its first day (ISO 8601; empty for always).
-        costs_per_km: The cost of driving in minor units, by vehicle type.
-        thresholds: Scores below which a rule on standing applies, ascending.
-        review_threshold: The highest threshold that leads to a review, or the highest of all if none does.
-        review_min_ratings: The number of ratings that the rule with this threshold needs.
-        prior_weight: As in ``ratings.book.ScoreRules``, like ``market_weight`` and ``half_life_s``.
-        planar: Whether positions are metres on a plane.
+        hourly_floors: Hourly pay floors in minor units, keyed by start date (ISO 8601, or empty if there is none).
+        costs_per_km: Driving costs in minor units, keyed by vehicle type.
+        thresholds: The score thresholds of the standing rules, in ascending order.
+        review_threshold: The highest threshold that triggers a review or, if none does, the highest overall.
+        review_min_ratings: The minimum number of ratings before the rule with that threshold applies.
+        prior_weight, market_weight, half_life_s: See ``ratings.book.ScoreRules``.
+        planar: Whether positions are planar coordinates in metres.
     """
 
     version: int = 0
@@ -44,18 +44,18 @@ class PolicyParameters:
 
     @property
     def zone(self) -> ZoneInfo:
-        """The time zone of weeks and of hours of the day."""
+        """The time zone used for week boundaries and hours of the day."""
         return ZoneInfo(self.time_zone)
 
     def get_floor_per_hour(self, at_us: int) -> int:
-        """Return the hourly floor at a time in minor units, or 0 if there is none."""
+        """Return the hourly pay floor in force at ``at_us``, in minor units, or 0 if there is none."""
         today = str(to_local_day(at_us, self.zone))
         first_day = max((day for day in self.hourly_floors if day <= today), default="")
         return self.hourly_floors.get(first_day, 0)
 
 
 def _compute_hourly_floors(policy: policy_pb.Policy) -> dict[str, int]:
-    """Return the amount with which earnings are compared, for each day on which a rate changes."""
+    """Return the hourly floor that earnings are compared against, keyed by each date on which a rate changes."""
     if policy.work.floor_per_hour:
         return {"": policy.work.floor_per_hour}
 
@@ -66,7 +66,7 @@ def _compute_hourly_floors(policy: policy_pb.Policy) -> dict[str, int]:
 
 
 def extract_policy_parameters(policy: policy_pb.Policy) -> PolicyParameters:
-    """Return the parameters of a policy."""
+    """Extract the parameters that the measures need from a policy."""
     ratings = policy.ratings
     score_rules = [rule for rule in policy.standing.rules if rule.cause == policy_pb.STANDING_CAUSE_SCORE_BELOW]
     review_rules = [rule for rule in score_rules if rule.level == REVIEW] or score_rules

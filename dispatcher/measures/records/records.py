@@ -19,14 +19,14 @@ from geo.positions.cells import AREA_RESOLUTION, cell_at, cell_centre
 from geo.zones.geojson import zones_from_log
 from geo.zones.zone_set import ZoneSet
 
-# A position has the zone class of the centre of its cell at this resolution, about 0.1 km².
+# Zone classes are looked up at the centre of a position's H3 cell at this resolution (about 0.1 km²).
 FINE_RESOLUTION = 9
-# The side of the squares that group positions on a plane, in metres.
+# The width of the grid squares used for planar positions, in metres.
 SQUARE_M = 2_000
 
 
 class AreaLookup:
-    """Finds the area of a position: its zone's class, or else its grid cell. ``geojson`` has the market's zones."""
+    """Maps a position to its zone class, falling back to its grid cell. ``geojson`` defines the market's zones."""
 
     def __init__(self, geojson: str = "") -> None:
         self.geojson = geojson if '"class"' in geojson else ""
@@ -51,18 +51,18 @@ class AreaLookup:
         return zone_class or self._find_cell(latitude, longitude, planar)
 
 
-# Snapshots store only the GeoJSON, from which the zones are built again.
+# Snapshots store only the GeoJSON, and the zones are rebuilt from it on load.
 StoredAreaLookup = Annotated[AreaLookup, PlainValidator(AreaLookup), PlainSerializer(lambda areas: areas.geojson)]
 
 
 @dataclass(slots=True)
 class Reminder:
-    """A timer about a courier.
+    """A timer associated with a courier.
 
     Attributes:
-        due_us: When it fires, in Unix microseconds.
-        group: A label for the handler, such as the courier's cohort.
-        number: A value for the handler, such as the courier's earnings when the timer was set.
+        due_us: When the timer fires, in Unix microseconds.
+        group: A label passed to the handler, such as the courier's cohort.
+        number: A value passed to the handler, such as the courier's earnings when the timer was set.
     """
 
     due_us: int
@@ -73,24 +73,24 @@ class Reminder:
 
 @dataclass(slots=True, kw_only=True)
 class Records:
-    """Counts and sums of a window; times are Unix microseconds.
+    """The state and running totals shared by all measures. Timestamps are in Unix microseconds.
 
     Attributes:
-        window: What the sums cover.
-        is_weekly: Whether earnings are those of this week, as on a server. The window is then the whole log.
-        is_in_window: Whether the present event belongs to the window.
-        outside_ids: The jobs and the reviews that began outside the window.
+        window: The time window that the totals cover.
+        is_weekly: Whether earnings cover only the current week, as on a server. If so, the window is the whole log.
+        is_in_window: Whether the current event belongs to the window.
+        outside_ids: The IDs of jobs and reviews that started outside the window.
         events_outside: The number of events that do not belong to the window.
         opened_us: The time of the first event.
-        next_due_us: The end of the week or the time of a reminder, whichever is first.
-        ended: The jobs that the present event ends. They are deleted after the event.
-        couriers: The couriers who were online in the last five weeks.
-        online: The start of the shift, by courier.
-        open_reviews: The opening time, by review.
-        last_review: The latest decided review and its opening time.
-        reminders: The reminders of each kind, in order of time.
-        milestones: The sequences of the events that a report needs even if they lie outside its period: the opening of
-            the market, policies, profiles, and the shift that began each courier's record.
+        next_due_us: When the week ends or the next reminder is due, whichever comes first.
+        ended: The IDs of the jobs ended by the current event. Their records are deleted once it has been handled.
+        couriers: The records of couriers who have been online in the last five weeks.
+        online: Maps each online courier's ID to the start of their shift.
+        open_reviews: Maps each open review's ID to the time it was opened.
+        last_review: The ID and opening time of the most recently decided review.
+        reminders: The pending reminders of each kind, in chronological order.
+        milestones: The sequence numbers of events that a report needs even if they fall outside its period: the
+            market's opening, policies, profiles, and the shift that created each courier's record.
     """
 
     window: Window = WHOLE_LOG
@@ -125,35 +125,35 @@ class Records:
 
     @property
     def is_after_window(self) -> bool:
-        """Whether the present event is too late to change a score or a standing at the window's end."""
+        """Whether the current event is too late to affect scores or standings as of the end of the window."""
         return not self.is_in_window and self.now_us > self.window.end_us
 
     @property
     def floor_per_hour(self) -> int:
-        """The hourly floor in minor units: now, or at the end of a window that is over."""
+        """The hourly pay floor in minor units, as of now or the end of the window, whichever is earlier."""
         return self.policy.get_floor_per_hour(min(self.now_us, self.window.end_us))
 
     def count_jobs_by_state(self) -> Counter[str]:
-        """Return the number of live jobs by state, and of ended jobs since the log began."""
+        """Return job counts by state, covering both live jobs and all the jobs in the window that have ended."""
         return Counter(job.state for job in self.jobs.values()) + self.jobs_ended
 
     def count_couriers_by_state(self) -> Counter[str]:
         return Counter([STATES[self.couriers[courier_id].phase] for courier_id in self.online])
 
     def review_opened_us(self, review_id: str) -> int | None:
-        """Return the opening time of a review that is open or was decided last, or None for others."""
+        """Return when a review was opened, or None unless it is still open or is the most recently decided one."""
         last_id, opened_us = self.last_review
         if review_id and review_id == last_id:
             return opened_us
         return self.open_reviews.get(review_id)
 
     def remind(self, kind: str, reminder: Reminder) -> None:
-        """Call the handlers of ``kind`` when the reminder is due. Add each kind's reminders in order of time."""
+        """Schedule a reminder for the handlers of ``kind``. Reminders of one kind must be added in due order."""
         self.reminders.setdefault(kind, deque()).append(reminder)
         self.next_due_us = min(self.next_due_us, reminder.due_us)
 
     def pop_due_reminders(self, now_us: int) -> Iterator[tuple[str, Reminder]]:
-        """Remove and yield the reminders that are due, each with its kind."""
+        """Remove the reminders that are due, and yield them as (kind, reminder) pairs."""
         for kind, reminders in list(self.reminders.items()):
             while reminders and reminders[0].due_us <= now_us:
                 yield kind, reminders.popleft()
@@ -163,7 +163,7 @@ class Records:
         self.next_due_us = min([self.week_end_us, *reminder_times_us])
 
     def rename(self, person_id: str, pseudonym: str) -> None:
-        """Replace the id of an erased person, and keep the order of all entries."""
+        """Replace an erased person's ID with their pseudonym, preserving the order of all entries."""
         self.couriers = {pseudonym if key == person_id else key: record for key, record in self.couriers.items()}
         self.online = {pseudonym if key == person_id else key: since for key, since in self.online.items()}
 

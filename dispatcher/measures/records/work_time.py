@@ -15,28 +15,28 @@ from dispatcher.measures.records.couriers import CourierRecord, TimeSpent
 
 HOURS_PER_DAY = 24
 LONG_SHIFTS_H = (8, 10, 12)
-# In every time zone, hours begin at a quarter of an hour of UTC.
+# Every UTC offset is a multiple of 15 minutes, so local hours always start on a UTC quarter-hour.
 QUARTER_US = HOUR_US // 4
 
 
 @lru_cache(256)
 def _find_hour(quarter: int, time_zone: str) -> tuple[int, int]:
-    """Return the local hour of the day in which a quarter of an hour since 1970 lies, and the end of that hour."""
+    """Return the local hour of day and its end time, for a quarter-hour counted from the Unix epoch."""
     zone = ZoneInfo(time_zone)
     return hour_of_day(quarter * QUARTER_US, zone), hour_end_us((quarter + 1) * QUARTER_US - 1, zone)
 
 
 @dataclass(slots=True, kw_only=True)
 class WorkTime:
-    """The time and distance of all couriers since the log began.
+    """Cumulative time and distance across all couriers.
 
     Attributes:
-        forgotten: The time of couriers whose records have been deleted.
-        by_hour_us: The time by local hour of the day and phase, at index ``hour * 4 + phase``. It is cut at the
-            window's ends, even within a job.
-        metres: The distance driven on jobs, by phase.
-        idle_periods: The lengths of idle periods, in seconds.
-        long_shifts: The number of shifts of at least each length, such as "8h".
+        forgotten: The total time of couriers whose records have been deleted.
+        by_hour_us: Time by local hour of day and phase, indexed by ``hour * 4 + phase``. It is clipped to the window,
+            even in the middle of a job.
+        metres: The distance driven on jobs, indexed by phase.
+        idle_periods: A histogram of idle period lengths, in seconds.
+        long_shifts: Maps a length such as "8h" to the number of shifts that lasted at least that long.
     """
 
     forgotten: TimeSpent = field(default_factory=TimeSpent)
@@ -46,11 +46,11 @@ class WorkTime:
     long_shifts: Counter[str] = field(default_factory=Counter)
 
     def total(self, couriers: Iterable[CourierRecord]) -> TimeSpent:
-        """Return the time of all couriers since the log began."""
+        """Return the combined time of ``couriers`` and of those whose records have been deleted."""
         return TimeSpent.add_up([self.forgotten, *(courier.time for courier in couriers)])
 
     def add_by_hour(self, phase: int, from_us: int, until_us: int, sign: int, time_zone: str) -> None:
-        """Add an interval to its hours of the day, or remove it if ``sign`` is -1."""
+        """Add an interval to the hourly buckets it spans, or subtract it if ``sign`` is -1."""
         while from_us < until_us:
             hour, end_us = _find_hour(from_us // QUARTER_US, time_zone)
             self.by_hour_us[hour * 4 + phase] += sign * (min(end_us, until_us) - from_us)
@@ -58,5 +58,5 @@ class WorkTime:
 
     def add_shift(self, shift_us: int) -> None:
         for hours in LONG_SHIFTS_H:
-            # Adding 0 creates the key.
+            # Add 0 for shorter shifts, so that the key always exists.
             self.long_shifts[f"{hours}h"] += 1 if shift_us >= hours * HOUR_US else 0

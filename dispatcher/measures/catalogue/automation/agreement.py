@@ -18,9 +18,9 @@ class SecondOpinions:
     """Reviews that two reviewers decided independently.
 
     Attributes:
-        reviews: The number of decided reviews with two opinions or more.
-        pairs: The number of reviews for each pair of first and second opinion. An opinion is an outcome and a level,
-            so a key looks like "(1, 0)/(2, 0)".
+        reviews: The number of decided reviews with at least two opinions.
+        pairs: Review counts by first and second opinion. Each opinion is an (outcome, level) pair, so a key looks like
+            "(1, 0)/(2, 0)".
     """
 
     reviews: int = 0
@@ -34,7 +34,7 @@ class SecondOpinions:
             self.pairs[f"({first.outcome}, {first.level})/({second.outcome}, {second.level})"] += 1
 
     def compute_kappa(self) -> float | None:
-        """Return Cohen's kappa (Cohen 1960); None without pairs, or if all opinions are alike."""
+        """Return Cohen's kappa (Cohen 1960), or None if there are no pairs or all opinions are identical."""
         total = sum(self.pairs.values())
         if not total:
             return None

@@ -34,10 +34,10 @@ class Contests:
     """Contested decisions.
 
     Attributes:
-        counts: Counts by kind of decision and outcome, such as "score/upheld".
-        by_week: A count for each of OUTCOMES, by the Monday of the contest's week, such as "2026-03-02".
-        answer_s: Seconds from a contest to the reviewer's reply.
-        people: The ids of the first ten people who got a reply. The reversal rate is public only once there are ten.
+        counts: Counts by decision kind and outcome, such as "score/upheld".
+        by_week: A count for each of OUTCOMES, keyed by the Monday of the week the contest opened, such as "2026-03-02".
+        answer_s: The time from opening a contest to the reviewer's reply, in seconds.
+        people: The IDs of the first ten people to receive a reply. The reversal rate is withheld until there are ten.
     """
 
     counts: Counter[str] = field(default_factory=Counter)

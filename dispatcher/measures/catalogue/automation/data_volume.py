@@ -15,11 +15,11 @@ from gig.v1 import events_pb2 as events_pb
 
 @dataclass(slots=True)
 class DataVolume:
-    """Couriers' positions on the log.
+    """Running totals for the courier positions in the log.
 
     Attributes:
-        positions: Their number.
-        time_sum_s: The sum of their Unix times, from which their mean age follows.
+        positions: The number of logged positions.
+        time_sum_s: The sum of their Unix timestamps, used to compute their mean age.
     """
 
     positions: int = 0

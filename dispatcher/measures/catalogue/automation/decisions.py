@@ -30,7 +30,7 @@ KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest",
 DECIDERS = ("rule", "solver", "human")
 
 
-# --- Complete reasons
+# --- Checks for complete explanations
 
 
 def _follows_agreement(offer: offer_pb.Offer) -> bool:
@@ -39,7 +39,7 @@ def _follows_agreement(offer: offer_pb.Offer) -> bool:
 
 
 def offer_has_reason(offer: offer_pb.Offer, needs_round: bool = True) -> bool:
-    """Return whether an offer says why its courier was chosen. An offer to reserve a job needs no round."""
+    """Return whether an offer explains why its courier was chosen. Pass ``needs_round=False`` for reservations."""
     if offer.intervention_decision_id or _follows_agreement(offer):
         return True
 
@@ -59,7 +59,7 @@ def surge_has_reason(job: job_pb.Job) -> bool:
 
 
 def rating_has_reason(rating: rating_pb.Rating) -> bool:
-    """Return whether a counted rating has its stars and the new score, or an excluded one its cause."""
+    """Return whether a rating is explained: by its stars and new score if counted, or by a reason if excluded."""
     if not rating.decision_id:
         return False
     if rating.cause:
@@ -81,15 +81,15 @@ class Decisions:
     """Counts of decisions about people.
 
     Attributes:
-        counts: Counts by kind and decider, such as "offer/solver".
-        explained: The number of decisions with a complete reason, by kind.
+        counts: Counts by kind and decision maker, such as "offer/solver".
+        explained: The number of fully explained decisions, by kind.
     """
 
     counts: Counter[str] = field(default_factory=Counter)
     explained: Counter[str] = field(default_factory=Counter)
 
     def add(self, kind: str, decider: str, explained: bool) -> None:
-        """Count a decision. ``explained``: whether its reason is complete."""
+        """Count a decision. ``explained`` is whether it has a complete explanation."""
         self.counts[f"{kind}/{decider}"] += 1
         self.explained[kind] += 1 if explained else 0
 
@@ -126,7 +126,7 @@ class Decisions:
     @on("reservation_ended")
     def add_reservation_end(self, body: events_pb.ReservationEnded, _records: Records) -> None:
         if body.decision_id:  # otherwise the courier, the client or an operator decided
-            kind = "price" if body.postings.legs else "offer"  # a decision that moves money is about a price
+            kind = "price" if body.postings.legs else "offer"  # anything that moves money is a price decision
             self.add(kind, "rule", bool(body.cause))
 
     @on("job_cancelled", "job_failed")
@@ -137,7 +137,7 @@ class Decisions:
 
     @on("change_quoted", "change_answered")
     def add_change(self, body: events_pb.ChangeQuoted | events_pb.ChangeAnswered, _records: Records) -> None:
-        """Count the price of a change, and the outcome of a question to the courier."""
+        """Count the pricing of a change, or the outcome of asking the courier to accept it."""
         self.add("change", "rule", bool(body.change.policy_version))
 
     @on("job_rated")
@@ -171,11 +171,11 @@ class Decisions:
         if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
             self.add("contest", "human", bool(review.answer))
         elif review.kind == transparency_pb.REVIEW_KIND_RATING and is_upheld:
-            # If it is overturned, the rating is revised, which is counted as a decision itself.
+            # An overturned review revises the rating, and that revision is counted separately.
             self.add("exclusion", "human", bool(review.answer))
 
     def compute_automation_rates(self) -> dict[str, float]:
-        """Return the share of decisions that no human took part in, by kind."""
+        """Return the share of decisions made without human involvement, by kind."""
         by_kind: Counter[str] = Counter()
         for name, count in self.counts.items():
             by_kind[name.partition("/")[0]] += count

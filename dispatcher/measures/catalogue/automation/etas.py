@@ -18,12 +18,12 @@ EXACT_S = 120.0
 
 @dataclass(slots=True)
 class TimeErrors:
-    """Differences between ETAs and actual times in seconds.
+    """Differences between ETAs and actual times, in seconds.
 
     Attributes:
-        absolute: The distribution of their absolute values.
-        late_s: The sum of actual minus expected times.
-        exact: The number of differences of at most EXACT_S.
+        absolute: The distribution of absolute errors.
+        late_s: The sum of signed errors (actual time minus ETA).
+        exact: The number of errors no larger than EXACT_S.
     """
 
     absolute: Histogram = field(default_factory=Histogram)
@@ -31,7 +31,7 @@ class TimeErrors:
     exact: int = 0
 
     def add(self, expected_us: int, actual_us: int, offer_id: str) -> None:
-        """Add a stop. ``expected_us``: 0 if the client had no ETA."""
+        """Record a stop's ETA error. Does nothing if ``expected_us`` is 0, meaning that the client had no ETA."""
         if not expected_us:
             return
 
@@ -56,7 +56,7 @@ class TimeErrors:
 
 @dataclass(slots=True)
 class ExpectedTimes:
-    """The errors of the ETAs that clients saw when a courier accepted."""
+    """Errors in the ETAs shown to clients when a courier accepted their job."""
 
     pickup: TimeErrors = field(default_factory=TimeErrors)
     dropoff: TimeErrors = field(default_factory=TimeErrors)
@@ -119,12 +119,12 @@ def expected_time_error(reading: Reading) -> Value:
 
 @dataclass(slots=True)
 class Promises:
-    """The completed jobs for which the market promised an arrival time.
+    """Counts of completed jobs for which the market promised an arrival time.
 
     Attributes:
-        kept: The number of jobs that were completed by the promised time.
-        missed: The number of jobs that were completed later.
-        probabilities: The sum of the published probabilities that these promises would hold.
+        kept: The number of jobs completed by the promised time.
+        missed: The number of jobs completed late.
+        probabilities: The sum of the published probabilities of keeping these promises.
     """
 
     kept: int = 0

@@ -13,15 +13,15 @@ from dispatcher.measures.units import Unit
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# An opinion counts as based on the evidence only if the reviewer spent this many seconds on it.
+# An opinion counts as evidence-based only if the reviewer spent at least this many seconds on it.
 MIN_TIME_SPENT_S = 10
-# Its reason also needs this many characters.
+# The reviewer's reason must also be at least this many characters long.
 MIN_REASON_LENGTH = 15
 
 
 @dataclass(slots=True)
 class MeaningfulReviews:
-    """Counts of decided reviews. ``claims``: the reviewers who saw the evidence, by open review."""
+    """Counts of decided reviews. ``claims`` maps each open review to the reviewers who have seen its evidence."""
 
     decided: int = 0
     meaningful: int = 0
@@ -44,10 +44,10 @@ class MeaningfulReviews:
 
 
 def _is_meaningful(review: transparency_pb.Review, claimant_ids: list[str]) -> bool:
-    """Return whether every reviewer saw the evidence, took time, gave a reason, and did not make the decision.
+    """Return whether every reviewer saw the evidence, spent enough time, gave a reason and was independent.
 
-    Source: Amsterdam Court of Appeal, 4 April 2023, ECLI:NL:GHAMS:2023:796 and 793: merely signing what a system
-    proposes is not human intervention.
+    Source: Amsterdam Court of Appeal, 4 April 2023, ECLI:NL:GHAMS:2023:796 and 793, which held that merely signing off
+    a system's proposal is not human intervention.
     """
     if not review.opinions:
         return False

@@ -17,12 +17,12 @@ from gig.v1 import types_pb2 as types_pb
 
 @dataclass(slots=True, kw_only=True)
 class ReviewWork:
-    """Reviews, and the opinions that reviewers gave.
+    """Running totals for reviews and reviewers' opinions.
 
     Attributes:
-        seconds: The time spent on all opinions together.
-        pay_minor: The piece pay of all opinions together.
-        reviewers: The ids of the first ten reviewers. Times are published only once there are ten.
+        seconds: The total time spent on opinions.
+        pay_minor: The total piece-rate pay for opinions, in minor units.
+        reviewers: The IDs of the first ten reviewers. Times are withheld until there are ten.
     """
 
     opened: int = 0

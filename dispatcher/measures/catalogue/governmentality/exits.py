@@ -18,14 +18,14 @@ from dispatcher.measures.units import Part, Unit
 from gig.v1 import events_pb2 as events_pb
 
 COHORTS = ("standing_decision", "bad_week", "neither")
-# A courier who was not online for this time has left.
+# A courier who stays offline for this long is considered to have left.
 LEFT_AFTER_US = 28 * DAY_US
 FOLLOW_UP_OVER = declare_occasion("follow_up_of_courier_over")
 
 
 @dataclass(slots=True)
 class Exits:
-    """Numbers of couriers who were followed for 28 days, and of those who left, by cohort."""
+    """Counts, by cohort, of the couriers who were observed for 28 days and of those who left."""
 
     followed: Counter[str] = field(default_factory=Counter)
     left: Counter[str] = field(default_factory=Counter)
@@ -37,7 +37,7 @@ class Exits:
 
     @on(WEEK_ENDED)
     def follow_week(self, week: EndedWeek, records: Records) -> None:
-        """Follow the couriers of an ended week.
+        """Start observing the couriers who worked in the week that has just ended.
 
         A week is bad if hourly earnings are below the policy's floor or, without a floor, in the lowest quartile.
         """
@@ -61,7 +61,7 @@ class Exits:
         cohort = reminder.group
         since_us = reminder.number
         courier = records.couriers.get(courier_id)
-        # Finishing the shift in which the decision was made is no return.
+        # Finishing the shift during which the decision was made doesn't count as returning.
         has_returned = courier is not None and (courier_id in records.online or courier.shift_start_us > since_us)
 
         self.followed[cohort] += 1

@@ -15,19 +15,19 @@ from dispatcher.measures.units import Unit
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 
-# New York City's rules on lockouts require this notice.
+# The notice period required by New York City's lockout rules.
 NOTICE_US = 3 * DAY_US
 NOTICES = ("under_72h", "72h_or_more")
 
 
 @dataclass(slots=True)
 class Lockouts:
-    """Lockouts of couriers who were online in the 28 days before. Each is counted for 28 days at most.
+    """Lockouts of couriers who were online in the preceding 28 days. Each lockout counts for at most 28 days.
 
     Attributes:
-        since_us: The start of each present lockout, by courier.
-        ended_us: The total duration of the lockouts that are over.
-        notices: The number of lockouts, by the time between the opening of the review and the lockout.
+        since_us: When each current lockout started, keyed by courier ID.
+        ended_us: The total duration of past lockouts.
+        notices: Lockout counts by notice given, measured from when the review was opened.
     """
 
     since_us: dict[str, int] = field(default_factory=dict)
@@ -59,7 +59,7 @@ class Lockouts:
         self.since_us = {pseudonym if name == person_id else name: since for name, since in self.since_us.items()}
 
     def total_us(self, records: Records) -> int:
-        """Return the duration of all lockouts up to now."""
+        """Return the total duration of all lockouts so far."""
         return self.ended_us + sum(_compute_locked_us(since_us, records) for since_us in self.since_us.values())
 
 

@@ -17,20 +17,20 @@ from gig.v1 import events_pb2 as events_pb
 
 OUTCOMES = value_names(courier_pb.NudgeOutcome)
 COMPARED_OUTCOMES = ("followed", "not_followed")
-# Earnings are compared over this time after a nudge.
+# Earnings are compared over a window of this length after each nudge.
 EARNING_TIME_US = 30 * 60 * SECOND
 EARNING_TIME_OVER = declare_occasion("earning_time_after_nudge_over")
 
 
 @dataclass(slots=True)
 class Nudges:
-    """Counts of nudges, and couriers' earnings in the 30 minutes after them.
+    """Nudge counts, and what couriers earned in the 30 minutes after each nudge.
 
     Attributes:
         sent: The number of nudges sent.
         closed: The number of closed nudges, by outcome.
-        compared: The number of nudges whose 30 minutes are over, by outcome.
-        earned: The minor units earned in these 30 minutes, by outcome.
+        compared: The number of nudges whose 30-minute window has ended, by outcome.
+        earned: Earnings during those windows in minor units, by outcome.
     """
 
     sent: int = 0
@@ -58,7 +58,7 @@ class Nudges:
         courier = records.couriers.get(reminder.courier_id)
         if courier is not None:
             self.compared[reminder.group] += 1
-            # The reminder's group is the nudge's outcome, and its number is what the courier had earned until then.
+            # ``group`` is the nudge's outcome, and ``number`` is the courier's total earnings when the nudge closed.
             self.earned[reminder.group] += courier.earned - reminder.number
 
 

@@ -18,7 +18,7 @@ from gig.v1 import offer_pb2 as offer_pb
 
 @dataclass(slots=True)
 class AnswerTimes:
-    """Seconds that couriers were given to answer an offer, and seconds that they took to accept or decline it."""
+    """How long couriers were given to answer offers, and how long they took to accept or decline, in seconds."""
 
     given: Histogram = field(default_factory=lambda: Histogram(ANSWER_EDGES_S))
     used: Histogram = field(default_factory=lambda: Histogram(ANSWER_EDGES_S))
@@ -73,13 +73,13 @@ def is_complete(offer: offer_pb.Offer) -> bool:
 
 
 def _has_destination(job: offer_pb.OfferedJob) -> bool:
-    """Return whether a person can read where a job goes. The H3 index in an offer of version 0.3.0 does not count."""
+    """Return whether a job has a human-readable destination. The H3 indices in version 0.3.0 offers don't count."""
     return bool(job.destination_area) and not CELL_NAME.fullmatch(job.destination_area)
 
 
 @dataclass(slots=True)
 class CompleteOffers:
-    """The number of offers with all information."""
+    """The number of offers that showed all the required information."""
 
     count: int = 0
 

@@ -20,11 +20,11 @@ CAUSES = value_names(policy_pb.StandingCause)
 
 @dataclass(slots=True)
 class Standing:
-    """The standing of accounts.
+    """Current account standings, and counts of standing changes.
 
     Attributes:
-        levels: The level by person, for accounts that are not in good standing.
-        changes: Counts by new level, cause and decider, such as "watch/score_below/rule".
+        levels: The level of each account that is not in good standing, keyed by person ID.
+        changes: Counts by new level, cause and decision maker, such as "watch/score_below/rule".
     """
 
     levels: dict[str, int] = field(default_factory=dict)

@@ -17,12 +17,12 @@ from gig.v1 import events_pb2 as events_pb
 
 @dataclass(slots=True)
 class TakenOffers:
-    """Offers whose job another courier accepted first.
+    """Offers that were lost because another courier accepted the job first.
 
     Attributes:
-        made_us: When each open offer was made, by its id. Only for jobs that are offered to several couriers at once.
-        count: The number of taken offers.
-        open_us: The microseconds for which they were open.
+        made_us: When each open offer was made, keyed by offer ID. Only offers that are part of a wave are included.
+        count: The number of offers lost.
+        open_us: The total time that those offers were open, in microseconds.
     """
 
     made_us: dict[str, int] = field(default_factory=dict)

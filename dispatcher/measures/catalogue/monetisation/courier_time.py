@@ -97,7 +97,7 @@ def _unpaid_s(courier: CourierRecord, _records: Records) -> float:
 
 @population_statistic
 def unpaid_quantiles(population: Population) -> tuple[float, ...]:
-    """Return the quantiles of the unpaid share of online time; none for fewer than ten couriers."""
+    """Return quantiles of couriers' unpaid share of online time, or () if there are fewer than ten couriers."""
     has_worked = population.online_us > 0
     if not population.meets_min_group_size(has_worked):
         return ()
@@ -151,7 +151,7 @@ def _is_hourly(courier: CourierRecord, _records: Records) -> float:
 
 @population_statistic
 def share_by_hour(population: Population) -> float | None:
-    """Return the share of this week's couriers who are paid by the hour; None for fewer than ten couriers."""
+    """Return the share of this week's couriers who are paid by the hour, or None if fewer than ten have worked."""
     has_worked = population.online_h > 0
     if not population.meets_min_group_size(has_worked):
         return None

@@ -10,7 +10,7 @@ from dispatcher.measures.units import Unit
 
 
 def read_metres(reading: Reading) -> dict[str, float]:
-    """Return the metres driven. A key such as "false/P1" holds the metric's labels ``loaded`` and ``phase``."""
+    """Return the metres driven, keyed by the metric's ``loaded`` and ``phase`` labels, such as "false/P1"."""
     metres_by_phase = reading.records.work.metres
     return {
         "false/P1": reading.records.distances.total_m,

@@ -26,7 +26,7 @@ from dispatcher.measures.units import SINCE_THE_START, Part, Unit
 
 @population_statistic
 def hourly_earnings(population: Population) -> dict[str, dict[str, float | None]]:
-    """Return statistics of earnings an hour in minor units, by basis: "online" and "engaged"."""
+    """Return hourly earnings statistics in minor units, keyed by basis ("online" or "engaged")."""
     statistics: dict[str, dict[str, float | None]] = {}
     for basis, hours in (("online", population.online_h), ("engaged", population.engaged_h)):
         mean = population.compute_hourly(population.earned, hours)
@@ -53,12 +53,12 @@ def _read_earnings(reading: Reading) -> Samples:
 def compute_hourly_by_period(
     courier: CourierRecord, get_earnings: Callable[[Totals], float], get_time_us: Callable[[Totals], int]
 ) -> Values:
-    """Return a courier's earnings an hour, of this week and since the records began; None for less than a minute.
+    """Return a courier's hourly earnings for this week and for all time. A rate is None if based on under a minute.
 
     Args:
         courier: The courier's record.
-        get_earnings: Returns the minor units that count, from a period's totals.
-        get_time_us: Returns the microseconds that count, from a period's totals.
+        get_earnings: Extracts the earnings, in minor units, from a period's totals.
+        get_time_us: Extracts the time worked, in microseconds, from a period's totals.
     """
     periods = {"this week": courier.this_week(), SINCE_THE_START: courier.totals()}
 

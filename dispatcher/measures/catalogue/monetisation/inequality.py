@@ -13,12 +13,12 @@ from geo.units import Floats
 
 
 def compute_gini(values: Floats) -> float | None:
-    """Return the Gini coefficient: the mean absolute difference of all pairs over twice the mean (Gini 1912).
+    """Return the Gini coefficient: the mean absolute pairwise difference divided by twice the mean (Gini 1912).
 
-    For sorted values, it is 2 sum(i x_i) / (n sum x) - (n + 1) / n.
+    For sorted values, this equals 2 sum(i x_i) / (n sum x) - (n + 1) / n.
 
     Args:
-        values: Shape (n,).
+        values: The values to compare, shape (n,).
 
     Returns:
         The coefficient, or None if the mean is not positive.
@@ -33,7 +33,7 @@ def compute_gini(values: Floats) -> float | None:
 
 
 def compute_theil(values: Floats) -> float | None:
-    """Return the Theil index: the mean of x/m ln(x/m), where m is the mean (Theil 1967). None if m is not positive."""
+    """Return the Theil index (Theil 1967), mean(x/m ln(x/m)), or None if the mean m is not positive."""
     mean = float(values.mean())
     if mean <= 0:
         return None
@@ -90,7 +90,7 @@ def _earned(courier: CourierRecord, _records: Records) -> float:
 
 @population_statistic
 def fairness_gaps(population: Population) -> dict[str, float]:
-    """Return the largest absolute gap between share of earnings and share of online time, and the gaps' deviation."""
+    """Return the maximum absolute value and standard deviation of the gaps between earnings share and time share."""
     has_worked = population.online_us > 0
     if not population.meets_min_group_size(has_worked):
         return {}

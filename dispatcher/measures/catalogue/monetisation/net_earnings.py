@@ -21,7 +21,7 @@ from dispatcher.measures.records.jobs import COURIER_LINES
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 
-# Pay is rounded to minor units and whole seconds. Earnings of at least this share of the floor meet it.
+# Earnings of at least this share of the floor count as meeting it, to allow for rounding to minor units and seconds.
 MIN_FLOOR_SHARE = 0.999
 MINOR_UNITS = "minor_units"
 

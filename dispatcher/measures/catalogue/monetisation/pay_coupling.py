@@ -15,7 +15,7 @@ from gig.v1 import events_pb2 as events_pb
 
 
 def _compute_trip_length(job: LiveJob) -> tuple[float, float] | None:
-    """Return the length of a completed trip in kilometres and minutes; None if one of them is zero."""
+    """Return a completed trip's length as (kilometres, minutes), or None if either is zero."""
     km = job.metres / 1000
     minutes = (job.ended_us - job.picked_up_us) / (60 * SECOND)
     return (km, minutes) if km > 0 and minutes > 0 else None
@@ -45,7 +45,7 @@ class Moments:
         sums[9] += pay * pay
 
     def compute_r_squared(self) -> float | None:
-        """Return R² by least squares; None for fewer than four jobs, or if pay or length do not vary."""
+        """Return the least-squares R², or None if there are fewer than four jobs or pay or trip length is constant."""
         n, t, d, y, tt, td, ty, dd, dy, yy = self.sums
         if n < 4:
             return None
@@ -63,7 +63,7 @@ class Moments:
         if yy <= 1e-9 * pay_squared or tt + dd <= 1e-9 * length_squared:  # no variance beyond rounding errors
             return None
 
-        # Solve by hand: unlike a linear algebra library, plain arithmetic gives the same digits on every processor.
+        # Solve directly: unlike a linear algebra library, plain arithmetic gives identical results on every CPU.
         determinant = tt * dd - td * td
         if determinant > 1e-12 * (tt + dd) * (tt + dd):
             explained_squares = (dd * ty * ty - 2 * td * ty * dy + tt * dy * dy) / determinant
@@ -75,7 +75,7 @@ class Moments:
 
 @dataclass(slots=True)
 class PayAndWork:
-    """The regressions of pay on the length of jobs. ``kinds``: by kind of job."""
+    """Regressions of pay on trip duration and distance, one per job kind."""
 
     kinds: dict[str, Moments] = field(default_factory=dict)
 

@@ -31,11 +31,11 @@ SOURCE = "Garg and Nazerzadeh, Driver Surge Pricing, Management Science 68 (2022
 
 @dataclass(slots=True)
 class Multipliers:
-    """Surge multipliers in percent.
+    """Surge multipliers, as percentages.
 
     Attributes:
-        jobs: The number of placed jobs, by their multiplier.
-        peak_percent: The highest multiplier of the last tick.
+        jobs: The number of jobs placed at each multiplier.
+        peak_percent: The highest multiplier in the latest tick.
     """
 
     jobs: Counter[int] = field(default_factory=Counter)
@@ -114,7 +114,7 @@ def _surge_pay(courier: CourierRecord, _records: Records) -> float:
 
 @population_statistic
 def recipient_shares(population: Population) -> dict[str, float]:
-    """Return the share of couriers who got surge pay, and the share of it that the tenth with the most got."""
+    """Return the share of couriers who received surge pay, and the share of that pay that went to the top 10 %."""
     has_worked = population.online_us > 0
     amounts = population[_surge_pay][has_worked]
     if not population.meets_min_group_size(has_worked) or amounts.sum() <= 0:
@@ -155,7 +155,7 @@ def surge_recipients(reading: Reading) -> Value:
 
 @dataclass(slots=True)
 class SurgeAmounts:
-    """Additions of surge to fares ("charged") and to pay ("paid") of completed jobs, in minor units."""
+    """The total surge added to fares ("charged") and to pay ("paid") for completed jobs, in minor units."""
 
     amounts: Counter[str] = field(default_factory=Counter)
 

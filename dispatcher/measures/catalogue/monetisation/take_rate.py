@@ -14,7 +14,7 @@ from gig.v1 import events_pb2 as events_pb
 
 @dataclass(slots=True)
 class TakeRates:
-    """The take rate of each completed job."""
+    """The distribution of take rates across completed piece-rate jobs."""
 
     jobs: Histogram = field(default_factory=lambda: Histogram(edges=()))
 
@@ -26,7 +26,7 @@ class TakeRates:
 
 
 def compute_take_rate(net_fares: int, pay: int) -> float | None:
-    """Return the share of fares without tax that is not paid to couriers."""
+    """Return the share of fares, net of tax, that is not paid to couriers."""
     return ratio(net_fares - pay, net_fares)
 
 

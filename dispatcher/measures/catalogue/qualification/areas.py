@@ -13,19 +13,19 @@ from dispatcher.measures.units import Unit
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 
-# The areas of this many ended jobs are kept, because ratings come after the end of a job.
+# How many completed jobs to remember the area for, since ratings arrive after a job ends.
 MAX_ENDED_JOBS = 10_000
 STATISTIC_NAMES = "wait, cancelled, score, hourly_earnings"
 
 
 @dataclass(slots=True, kw_only=True)
 class Area:
-    """Sums over the jobs whose pickup is in the area.
+    """Totals for the jobs picked up in one area.
 
     Attributes:
-        earned: The pay in minor units.
-        engaged_us: The time from acceptance to completion.
-        couriers: The ids of the first ten couriers who worked there. Areas with fewer are not published.
+        earned: Total pay, in minor units.
+        engaged_us: Total time from acceptance to completion.
+        couriers: The IDs of the first ten couriers who worked there. Areas with fewer are not published.
     """
 
     waits: int = 0
@@ -41,7 +41,7 @@ class Area:
 
 @dataclass(slots=True)
 class Areas:
-    """Sums over jobs, by area. ``ended``: the area of each recently completed job."""
+    """Job totals by area. ``ended`` maps each recently completed job to its area."""
 
     areas: dict[str, Area] = field(default_factory=dict)
     ended: dict[str, str] = field(default_factory=dict)
@@ -108,10 +108,10 @@ class Areas:
             area.couriers = [pseudonym if courier_id == person_id else courier_id for courier_id in area.couriers]
 
     def compute_statistics(self) -> dict[str, dict[str, float]]:
-        """Return the values by statistic and area, without areas of fewer than ten couriers.
+        """Return the values keyed by statistic and then by area, omitting areas with fewer than ten couriers.
 
-        The statistics are the mean wait for a pickup in seconds ("wait"), the share of cancelled jobs ("cancelled"),
-        the mean stars ("score"), and the pay for an engaged hour in minor units ("hourly_earnings").
+        The statistics are the mean pickup wait in seconds ("wait"), the cancellation rate ("cancelled"), the mean
+        rating ("score") and the pay per engaged hour in minor units ("hourly_earnings").
         """
         areas = {name: area for name, area in self.areas.items() if len(area.couriers) >= MIN_GROUP}
         return {
@@ -124,7 +124,7 @@ class Areas:
         }
 
     def compute_disparity(self) -> dict[str, float | None]:
-        """Return the highest value over the lowest; None for fewer than two areas, or if the lowest is not positive."""
+        """Return each statistic's max/min ratio across areas, or None without two areas and a positive minimum."""
         disparities: dict[str, float | None] = {}
         for name, values in self.compute_statistics().items():
             min_value = min(values.values(), default=0.0)
@@ -139,7 +139,7 @@ def _read_zone_class_values(reading: Reading) -> dict[tuple[str, str], float]:
     samples = {}
     for name, values in reading[Areas].compute_statistics().items():
         for area, value in values.items():
-            is_cell = area[0].isdigit() or area[0] == "-"  # an H3 cell or a square of a plane
+            is_cell = area[0].isdigit() or area[0] == "-"  # an H3 cell or a planar grid square
             if not is_cell:
                 samples[name, area] = value
     return samples

@@ -19,7 +19,7 @@ RATING_CAUSES = (policy_pb.STANDING_CAUSE_SCORE_BELOW, policy_pb.STANDING_CAUSE_
 
 @dataclass(slots=True)
 class RatingConsequences:
-    """Changes of standing that a rule made because of ratings, by the rated side."""
+    """Counts of automatic standing changes triggered by ratings, by who was rated (client or courier)."""
 
     changes: Counter[str] = field(default_factory=Counter)
 

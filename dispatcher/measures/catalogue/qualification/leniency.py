@@ -17,7 +17,7 @@ from gig.v1 import events_pb2 as events_pb
 
 @dataclass(slots=True)
 class Leniency:
-    """Number, sum and sum of squares of the raters' leniency in stars, over ratings that count."""
+    """The count, sum and sum of squares of rater leniency, in stars, over all ratings that were not excluded."""
 
     ratings: int = 0
     stars: float = 0.0
@@ -47,7 +47,7 @@ def _correction(courier: CourierRecord, records: Records) -> float:
 
 @population_statistic
 def mean_correction(population: Population) -> float | None:
-    """Return the mean absolute correction of scores, in stars."""
+    """Return the mean absolute score correction in stars, or None if fewer than ten couriers have been rated."""
     corrections = population[_correction][population.is_rated]
     return float(np.abs(corrections).mean()) if corrections.size >= MIN_GROUP else None
 

@@ -36,7 +36,7 @@ class Ratings:
 
     Attributes:
         given: All ratings, by rater and stars, such as "client/5".
-        excluded: The ratings that do not count towards a score, by the cause of their exclusion.
+        excluded: Ratings that don't count towards a score, by exclusion cause.
     """
 
     given: Counter[str] = field(default_factory=Counter)
@@ -56,7 +56,7 @@ class Ratings:
             self.excluded[CAUSES[body.rating.cause]] += 1
 
     def count_by_stars(self, rater: str) -> list[int]:
-        """Return the numbers of the rater's ratings with one star to five stars."""
+        """Return how many ratings of each value, from one to five stars, the given side has submitted."""
         return [self.given[f"{rater}/{stars}"] for stars in range(1, 6)]
 
 
@@ -111,7 +111,7 @@ def ratings_given(reading: Reading) -> Value:
 
 
 def compute_entropy_bits(counts: list[int]) -> float:
-    """Return the Shannon entropy of a distribution in bits (Shannon 1948). ``counts`` are not all zero."""
+    """Return a distribution's Shannon entropy in bits (Shannon 1948). ``counts`` must not be all zeros."""
     total = sum(counts)
     entropy = -sum(count / total * log2(count / total) for count in counts if count)
     return entropy or 0.0  # never -0.0

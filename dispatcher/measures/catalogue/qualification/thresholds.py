@@ -12,7 +12,7 @@ from dispatcher.measures.records.couriers import CourierRecord
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Part, Unit
 
-# A score whose bound is within this many stars of a threshold counts as near it.
+# A courier is near a threshold if their score plus its margin of error is within this many stars of it.
 NEAR_STARS = 0.1
 
 
@@ -106,7 +106,7 @@ def _one_stars(courier: CourierRecord, records: Records) -> float:
 
 @population_statistic
 def one_stars_to_review(population: Population) -> dict[str, float]:
-    """Return the median and first decile, over couriers, of how many one-star ratings would trigger a review."""
+    """Return how many one-star ratings would trigger a review, as the median and 10th percentile across couriers."""
     counts = population[_one_stars][population.is_rated]
     if counts.size < MIN_GROUP or np.isnan(counts).any():
         return {}
