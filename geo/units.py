@@ -9,7 +9,7 @@ import numpy as np
 import numpy.typing as npt
 
 E7 = 10_000_000
-# The length of a degree of latitude.
+# The length of one degree of latitude.
 METRES_PER_DEGREE = 111_195.0
 
 Bools = npt.NDArray[np.bool_]

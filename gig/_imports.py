@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib.util import find_spec
 from pathlib import Path
 
-# The top-level packages behind the public modules. They lie beside this folder, in a checkout and when installed.
+# The top-level packages that implement the public modules. They are siblings of this one, in a checkout or installed.
 PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "ratings", "services")
 ROOT = Path(__file__).parents[1]
 

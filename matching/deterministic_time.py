@@ -24,7 +24,7 @@ MIN_EXPECTED_S = 1_000 * MICRO
 
 @dataclass(slots=True)
 class Slowdown:
-    """Estimates a round's slowdown from the work ``work_s`` done since ``began_at`` (a perf_counter time).
+    """A running estimate of a round's slowdown, from the work ``work_s`` done since ``began_at`` (a perf_counter time).
 
     Both fields include a small prior at nominal speed, so that the first few operations do not dominate the estimate.
     """

@@ -18,8 +18,8 @@ class Dimension:
         name: The field name in ``gig.v1.Load``.
         constraint: The name of its capacity constraint. Events store it, so it must not change.
         violation: The message when the capacity is exceeded by ``amount``.
-        is_passenger: Whether it counts people, who cannot be left waiting like goods.
-        is_count: Whether it counts things to carry, rather than measuring them.
+        is_passenger: Whether the dimension counts people, who, unlike goods, cannot be left waiting.
+        is_count: Whether the dimension counts items, rather than measuring a quantity such as weight.
     """
 
     name: str
@@ -54,7 +54,7 @@ def build_amounts(**amounts: int) -> Amounts:
     """Build a load vector from keyword amounts such as ``parcels=2``. Omitted dimensions are 0.
 
     Raises:
-        ValueError: A name is not a dimension.
+        ValueError: A keyword is not a dimension name.
     """
     if unknown := amounts.keys() - LOAD_FIELDS:
         raise ValueError(f"{min(unknown)} is not a load dimension: use one of {', '.join(LOAD_FIELDS)}")

@@ -84,7 +84,7 @@ class Weights:
         return self.overdue + self.overdue_growth * MAX_GROWTH_S / GROWTH_PERIOD_S
 
     def get_signed(self, term: str) -> float:
-        """Return the weight of a term, which is negative for a bonus."""
+        """Return a term's signed weight, which is negative for a bonus."""
         return float(COST_TERMS[term].sign * getattr(self, term))
 
     def per_second(self) -> dict[str, float]:

@@ -132,7 +132,7 @@ class RatingBook:
         return compute_margin(rules.prior_weight + self.weight(person_id, at_s, rules))
 
     def leniency(self, rater_id: str, rules: ScoreRules) -> float:
-        """Return how many more stars the rater gives than others give to the same people."""
+        """Return the rater's leniency: how many more stars they give than others do to the same people."""
         rater = self.raters.get(rater_id)
         if rater is None or not rules.leniency_weight:
             return 0.0

@@ -31,7 +31,7 @@ class StandingCause(Enum):
 
 @dataclass(frozen=True, slots=True)
 class StandingRule:
-    """Sets ``level`` when ``cause`` crosses ``threshold``, given at least ``min_count`` ratings, jobs or offers."""
+    """A rule that sets ``level`` when ``cause`` crosses ``threshold``, over at least ``min_count`` observations."""
 
     name: str
     cause: StandingCause

@@ -34,12 +34,12 @@ MIN_FACTOR = 0.05
 MAX_FACTOR = 5.0
 # Each hour's speed is shrunk towards the all-day speed, which is weighted as this many trips.
 PRIOR_TRIPS = 10.0
-# A distance exponent needs this many short and long trips, whose lengths differ by this factor.
+# Fitting a distance exponent requires this many short and long trips each, differing in length by at least this ratio.
 MIN_TRIPS_PER_THIRD = 15
 MIN_DISTANCE_RATIO = 1.5
 # This limit matches the protobuf schema.
 MIN_EXPONENT = 0.4
-# A smaller share of trips in hours without training data is not worth a warning.
+# Warn only if more than this share of trips falls in hours with no training data.
 MAX_UNSEEN_SHARE = 0.02
 
 
@@ -216,10 +216,10 @@ def fit_straight_line(
 
 
 def _fit_exponent(metres: Floats, duration_s: Floats) -> float:
-    """Return the slope of log duration over log distance, or 1 if the trips are too alike to tell.
+    """Return the slope of log duration against log distance, or 1 if the trips are too few or too similar in length.
 
-    The line joins the medians of the shortest and longest thirds, so outliers hardly move it (Tukey, Exploratory Data
-    Analysis, 1977).
+    The line joins the medians of the shortest and longest thirds, which makes it robust to outliers (Tukey,
+    Exploratory Data Analysis, 1977).
     """
     third = metres.size // 3
     if third < MIN_TRIPS_PER_THIRD:
@@ -233,7 +233,7 @@ def _fit_exponent(metres: Floats, duration_s: Floats) -> float:
 
 
 def find_hour_warnings(fitted_hours: Ints, used_hours: Ints, zone: tzinfo = UTC) -> list[str]:
-    """Return a warning if a model is applied to hours of the day in which none of its training trips began."""
+    """Return a warning if a model is used for hours of the day that its training trips do not cover."""
     unseen = used_hours[~np.isin(used_hours, fitted_hours)]
     if not fitted_hours.size or unseen.size <= MAX_UNSEEN_SHARE * used_hours.size:
         return []

@@ -17,7 +17,7 @@ Metres = TypeVar("Metres", float, Floats)
 
 HOURS = 24
 EARTH_RADIUS_M = 6_371_008.8  # mean radius, IUGG
-# The leg length, in metres, for which a StraightLine with an exponent states its speeds.
+# The leg length, in metres, at which a StraightLine's speeds apply exactly, whatever its exponent.
 REFERENCE_M = 3000.0
 _RADIANS_PER_DEGREE = pi / 180
 _END_OF_CALENDAR_S = datetime(9999, 1, 1, tzinfo=UTC).timestamp()
@@ -79,7 +79,7 @@ class TravelTime(Protocol):
 
 
 def stretch(metres: Metres, exponent: float) -> Metres:
-    """Return the distance that takes as long at the reference speed as a leg of this length really does."""
+    """Return a leg's effective length, which gives its travel time when divided by the reference speed."""
     stretched: Metres = metres if exponent == 1 else REFERENCE_M * (metres / REFERENCE_M) ** exponent
     return stretched
 
@@ -89,8 +89,8 @@ class StraightLine:
     """Great-circle distance times ``circuity``, at a constant speed or 24 hourly speeds (m/s) in time zone ``zone``.
 
     A leg takes REFERENCE_M / speed * (metres / REFERENCE_M) ** ``exponent`` seconds. An exponent below 1 makes short
-    legs slower, because more of their time goes on side streets and junctions (Kolesar, Walker and Hausner, Operations
-    Research 23, 1975, found a square root for short urban trips).
+    legs slower, because more of their time is spent on side streets and at junctions (Kolesar, Walker and Hausner,
+    Operations Research 23, 1975, found a square-root relationship for short urban trips).
     """
 
     circuity: float

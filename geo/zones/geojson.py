@@ -34,7 +34,7 @@ MAX_LABEL_LENGTH = 24
 MAX_OVERLAPS = 250_000
 # Batch size for the overlap check.
 OVERLAP_CHUNK = 256
-# How many documents are cached.
+# The maximum number of documents in each cache.
 CACHED_DOCUMENTS = 4
 
 

@@ -23,7 +23,7 @@ from gig.client.person import AsyncClient, AsyncPerson
 from gig.client.rider import AsyncRiderClient
 from gig.client.server import Server, Token
 
-# --- Waiting for asynchronous methods
+# --- Blocking wrappers
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -107,7 +107,7 @@ def iterating(
     @wraps(method)
     def iterate(self: BlockingClient[C], /, *args: P.args, **kwargs: P.kwargs) -> Iterator[T]:
         async def begin() -> AsyncGenerator[T, None]:
-            # In the event loop's thread, because the first call of a client opens its connection there.
+            # Runs in the event loop thread, because a client's first request opens its connection there.
             return method(self._client, *args, **kwargs)
 
         items = wait_for(begin)
@@ -123,13 +123,13 @@ def iterating(
             while (result := wait_for(read_next)) is not None:
                 yield result[0]
         finally:
-            # Do not wait: Python can close an iterator in any thread, and when the program ends.
+            # Do not block: Python may close an iterator from any thread, or during interpreter shutdown.
             _get_event_loop().call_soon_threadsafe(lambda: asyncio.ensure_future(items.aclose()))
 
     return iterate
 
 
-# --- The clients
+# --- Clients
 
 P_co = TypeVar("P_co", bound=AsyncPerson, covariant=True)
 

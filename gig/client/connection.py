@@ -29,7 +29,7 @@ from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from gig.v1 import webhook_service_pb2 as webhook_pb  # noqa: F401 - for _methods
 
-# The server's rate limit counts a longer page as several calls.
+# The server's rate limiter counts a larger page as several requests.
 PAGE_SIZE = 99
 SERVICES = (
     "Access",

@@ -21,13 +21,13 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import offer_pb2 as offer_pb
 
-# Seconds for a call from the outbox: enough for a photo of 2 MiB at 100 kbit/s.
+# Timeout for a unary RPC from the outbox, in seconds. Long enough to upload a 2 MiB photo at 100 kbit/s.
 CALL_LIMIT_S = 180.0
-# Seconds until a call is repeated, if the server names no time.
+# Retry delay in seconds, if the server does not specify one.
 CALL_PAUSE_S = 2.0
-# The maximum seconds that ``flush`` waits for a rate limit to end, such as the one after too many wrong codes.
+# How many seconds ``flush`` will wait for a rate limit to reset, such as the lockout after too many wrong codes.
 MAX_FLUSH_S = 120.0
-# The most positions that the server accepts in one batch.
+# The maximum number of positions that the server accepts in one batch.
 MAX_BATCH_SIZE = 1000
 
 
@@ -61,7 +61,7 @@ class PositionBatch:
         self._latitudes: list[float] = []
         self._longitudes: list[float] = []
         self._accuracies_m: list[float] = []
-        # By the device's clock, in Unix seconds.
+        # Device time, in Unix seconds.
         self._times_s: list[float] = []
 
     def __len__(self) -> int:
@@ -110,7 +110,7 @@ class Disconnected:
     error: CallError
 
 
-# What a courier's app receives. A Welcome comes after each connection, with the courier's state and jobs.
+# The events that a courier app receives. Each connection starts with a Welcome containing the courier's state and jobs.
 Event: TypeAlias = (
     courier_pb.Welcome
     | offer_pb.Offer
@@ -145,24 +145,24 @@ class CourierSession:
         )
         self._limit_s = connection.retries.limit_s
 
-        # The calls whose callers wait for them, each with its outcome; None until it has one.
+        # The outcome of each unary RPC that a caller is awaiting, or None while it is pending.
         self._outcomes: dict[Entry, job_pb.Job | CallError | None] = {}
-        # The error of the rate limit that postpones a message for longest, and its end in monotonic seconds.
+        # The rate limit error with the latest reset time, and that time in monotonic seconds.
         self._limit_error: CallError | None = None
         self._limit_ends_s = -math.inf
 
         self._stream_task: asyncio.Task[None] | None = None
-        # The error that ended the connection for good.
+        # The error that permanently closed the connection.
         self._fatal_error: Exception | None = None
         self._events: asyncio.Queue[Event | Exception] = asyncio.Queue()
 
         self._batching = batching
         self._batch = PositionBatch()
         self._batch_timer: asyncio.TimerHandle | None = None
-        # When the last batch was sent, by the clock of the event loop.
+        # When the last batch was sent, in event loop time.
         self._batch_sent_s = 0.0
 
-        # Why there is no connection now; None before the first attempt has ended.
+        # Why the connection is down. None while connected, and until the first attempt fails.
         self._connection_error: CallError | None = None
         self.clock_offset: timedelta | None = None
 
@@ -268,7 +268,7 @@ class CourierSession:
             if self._file is not None:
                 self._file.close()
 
-    # --- called by the stream
+    # --- stream callbacks
 
     def on_welcome(self, welcome: courier_pb.Welcome) -> None:
         self._connection_error = None
@@ -278,7 +278,7 @@ class CourierSession:
     def on_message(self, response: courier_pb.ConnectResponse) -> None:
         kind = response.WhichOneof("message")
         if kind is None:
-            return  # A newer server can send messages that this client does not know.
+            return  # Ignore unknown message types from a newer server.
 
         event = getattr(response, kind)
         if kind == "courier":
@@ -365,7 +365,7 @@ class CourierSession:
     async def _run(self) -> None:
         try:
             await self._stream.run()
-        except Exception as error:  # events() and flush() raise it
+        except Exception as error:  # re-raised by events() and flush()
             self._fatal_error = error
             self._events.put_nowait(error)
 

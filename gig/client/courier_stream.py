@@ -20,13 +20,13 @@ from gig.client.server import Metadata
 from gig.v1 import courier_service_pb2 as courier_pb
 
 METHOD = "Connect"
-# A step that is reported within this many seconds gets the server's time. A later report carries the device's time.
+# Steps reported within this many seconds are timestamped by the server. Later reports carry the device time.
 LATE_REPORT_S = 5.0
-# Seconds for which a call, such as the upload of a photo, holds up the messages about other jobs.
+# How many seconds a unary RPC, such as a photo upload, may block messages about other jobs.
 PASS_AFTER_S = 5.0
-# Seconds without a message after which the client makes a request, because the server ends a stream after 40 s.
+# Idle seconds before the client sends a keepalive request. The server closes idle streams after 40 s.
 KEEP_ALIVE_S = 32.0
-# A courier with a job reconnects within this share of the server's reconnect window.
+# A courier with a job reconnects within this fraction of the server's reconnect window.
 BUSY_SHARE = 1 / 3
 _ALREADY_EXISTS: int = grpc.StatusCode.ALREADY_EXISTS.value[0]
 _WRITE_ERRORS = (grpc.aio.AioRpcError, asyncio.InvalidStateError)
@@ -80,23 +80,23 @@ class CourierStream:
         self._make_call = make_call
         self.outbox = outbox
 
-        # The gRPC call of the open stream. None until the server's Welcome has arrived.
+        # The gRPC call for the open stream, or None until the server's Welcome arrives.
         self._call: Any = None
-        # Set when a message has had a response. A task clears it before it waits for the next one.
+        # Set whenever the server responds to a message. Tasks clear it before waiting for the next response.
         self.responded = asyncio.Event()
 
-        # Seconds that an overloaded server asks the app to leave between location batches, or 0.
+        # The interval between location batches requested by an overloaded server, in seconds, or 0.
         self.upload_interval_s = 0.0
         self._reconnect_window_s = 0.0
         self._has_job = False
-        # Set while the app waits for a connection to send more than positions.
+        # Set while the app is disconnected and needs to send something other than routine positions.
         self._is_urgent = asyncio.Event()
 
         self._keep_alive_due_s = 0.0
         self._writer: asyncio.Task[None] | None = None
-        # The tasks that end with the open stream: its writer, unary calls, and the timers of postponed messages.
+        # Tasks to cancel when the stream closes: the writer, the keepalive, unary RPCs and retry timers.
         self._tasks: set[asyncio.Task[None]] = set()
-        # An error of one of these tasks, for example that the outbox's file cannot be written.
+        # An exception raised by one of these tasks, for example because the outbox file cannot be written.
         self._failure: BaseException | None = None
 
     @property
@@ -136,14 +136,14 @@ class CourierStream:
 
             try:
                 await self._run_stream(call, attempts)
-                # The server ends a stream without an error if the app must read the courier's state again.
+                # The server closes a stream cleanly when the app needs to reload the courier's state.
                 error: CallError = Unavailable(grpc.StatusCode.UNAVAILABLE, "the stream has ended", method=METHOD)
             except grpc.aio.AioRpcError as failure:
                 error = parse_rpc_error(failure, METHOD)
             except TimeoutError:
                 error = build_timeout_error(METHOD)
             except asyncio.CancelledError as cancellation:
-                # A task that fails cancels the call.
+                # A failed task cancels the call, so raise that task's error if there is one.
                 task_error = self._failure
                 self._failure = None
                 raise task_error or cancellation from None
@@ -157,7 +157,7 @@ class CourierStream:
                 await self._wait_for_turn()
 
     async def _wait_for_turn(self) -> None:
-        """Wait for a random part of the server's reconnect window, unless the app has something to report."""
+        """Wait for a random fraction of the server's reconnect window, unless the app has something to report."""
         window_s = self._reconnect_window_s * (BUSY_SHARE if self._has_job else 1)
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._is_urgent.wait(), uniform(0, window_s))
@@ -169,7 +169,7 @@ class CourierStream:
             courier_id=self._courier_id, resume_token=storage.resume_token, last_received=storage.last_received
         )
         set_device_time(hello.client_time, self._clock())
-        with contextlib.suppress(*_WRITE_ERRORS):  # Reading raises the server's status.
+        with contextlib.suppress(*_WRITE_ERRORS):  # The read below raises the server's error status.
             await call.write(courier_pb.ConnectRequest(hello=hello))
 
         first_response = await read_message(call, attempts.timeout_s())
@@ -190,14 +190,14 @@ class CourierStream:
             self._receive(response)
 
     async def _keep_alive(self, metadata: Metadata) -> None:
-        """Stay in contact while the app has nothing to send, for example because the courier is parked."""
+        """Send keepalive requests while the app has nothing to send, for example because the courier is parked."""
         request = courier_pb.GetCourierRequest(courier_id=self._courier_id)
         while True:
             self._keep_alive_due_s = time.monotonic() + KEEP_ALIVE_S
             while (wait_s := self._keep_alive_due_s - time.monotonic()) > 0:
                 await asyncio.sleep(wait_s)
 
-            with contextlib.suppress(grpc.aio.AioRpcError):  # At worst, the stream ends and is resumed.
+            with contextlib.suppress(grpc.aio.AioRpcError):  # At worst, the stream closes and the client reconnects.
                 await self._connection.couriers.GetCourier(request, metadata=metadata)
 
     def _end_stream(self, call: Any) -> None:
@@ -230,15 +230,15 @@ class CourierStream:
     def _receive_refusal(self, refusal: courier_pb.Refusal) -> None:
         entry = self.outbox.find_by_number(refusal.number)
         if entry is None:
-            return  # The server repeats refusals after a lost connection.
+            return  # The server resends rejections after a reconnection.
 
         assert isinstance(entry.message, courier_pb.ConnectRequest)
         if refusal.status.code == _ALREADY_EXISTS:
-            # The server carried out the step before it restarted. The resent message differs only by its added time.
+            # The server applied this step before restarting. The resent message differs only by its added timestamp.
             self._handler.on_ack(entry.message)
             self._settle(entry, None)
         elif self.outbox.is_held_up(entry):
-            # The refusal may be due to an earlier message that is now postponed, so retry after that one.
+            # The rejection may be caused by an earlier message that is now postponed, so retry after that one.
             self._settle(entry, 0.0)
         else:
             retry_s = self._handler.on_refusal(entry.message, refusal)
@@ -278,7 +278,7 @@ class CourierStream:
                     call_task = self._start_task(self._send_call(entry, entry.message))
                     await asyncio.wait([call_task], timeout=PASS_AFTER_S)
         except _WRITE_ERRORS:
-            return  # The reader notices the end of the stream, and connects again.
+            return  # The reader detects that the stream has closed, and reconnects.
 
         if self._call is call:
             self._writer = None

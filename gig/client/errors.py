@@ -10,9 +10,9 @@ from google.rpc import error_details_pb2, status_pb2
 from gig.v1.job_service_pb2 import AddressCandidates
 from gig.v1.types_pb2 import Place
 
-# The metadata that holds a google.rpc.Status.
+# The metadata key for a serialised google.rpc.Status.
 _DETAILS_KEY = "grpc-status-details-bin"
-# Without the server's details, these codes come from gRPC or a proxy, and mean that the connection was lost.
+# If the server's error details are missing, these codes came from gRPC or a proxy and indicate a lost connection.
 _LOST_CONNECTION = frozenset({grpc.StatusCode.ABORTED, grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN})
 
 

@@ -26,14 +26,14 @@ class WithDecisionId(Protocol):
     decision_id: str
 
 
-# A job can be named by its id, or by a message that names it.
+# A job ID, or any message that contains one.
 AnyJob: TypeAlias = str | WithJobId
 AnyDecision: TypeAlias = str | WithDecisionId
 # Latitude and longitude in degrees.
 AnyPosition: TypeAlias = tuple[float, float] | Position
-# A text is an address, which the server looks up.
+# A string is treated as an address, which the server geocodes.
 AnyPlace: TypeAlias = AnyPosition | Place | str
-# 2000-01-01 in Unix seconds. A device clock that shows an earlier time has not been set.
+# 2000-01-01 in Unix seconds. A device clock that shows an earlier time is assumed to be unset.
 _MIN_DEVICE_TIME_S = 946_684_800
 
 

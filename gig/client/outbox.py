@@ -20,12 +20,12 @@ from gig.v1 import pay_service_pb2 as pay_pb
 
 # --- Entries
 
-# The reports that the stream cannot carry. Each is a call of its own, whose request_id makes it safe to repeat.
+# Reports that are sent as unary RPCs rather than on the stream. Their request_id makes retries idempotent.
 Call: TypeAlias = courier_pb.AddProofRequest | pay_pb.AddExpenseRequest
 Message: TypeAlias = courier_pb.ConnectRequest | Call
 
-# Messages with the same subject keep their order. The subject is a job's id, or else one of these names, which cannot
-# clash with an id because they contain a space.
+# Messages with the same subject are delivered in order. The subject is either a job ID or one of these names, which
+# cannot clash with an ID because they contain a space.
 _POSITIONS = "the positions"
 _OTHER = "something else"
 _SUBJECTS = {"locations": _POSITIONS, "go_online": "the shift", "go_offline": "the shift"}
@@ -37,7 +37,7 @@ class State(Enum):
     WAITING = auto()
     # The server's response has not arrived yet.
     SENT = auto()
-    # The server has refused the message for now.
+    # The server has temporarily rejected the message.
     POSTPONED = auto()
 
 
@@ -78,9 +78,9 @@ class Entry:
 
 # --- The outbox
 
-# A courier who records a position every 5 s can work for 13 hours without a connection.
+# Enough for 13 hours without a connection, at one location batch every 5 s.
 MAX_WAITING_MESSAGES = 10_000
-# One in this many location batches asks for an acknowledgement, which also covers the batches before it.
+# Only every Nth location batch requests an acknowledgement, which also covers the batches before it.
 ACK_EVERY = 6
 
 
@@ -96,14 +96,14 @@ class Outbox:
         self.storage = storage or Storage()
         self._entries = {entry.place: entry for entry in self.storage.load()}
 
-        # The entries that have a number, in the order of their numbers.
+        # The entries that have a sequence number, sorted by that number.
         numbered_entries = sorted(
             (entry for entry in self._entries.values() if entry.number), key=lambda entry: entry.number
         )
         self._numbered = {entry.number: entry for entry in numbered_entries}
-        # Those of them that the present stream must repeat.
+        # The numbered entries that must be resent on the current stream.
         self._resend_queue = deque[Entry]()
-        # Messages up to this place ask for an acknowledgement, because the app waits for them.
+        # Messages up to this key always request an acknowledgement, because the app is waiting for them.
         self._awaited_place = 0
 
     def __len__(self) -> int:
@@ -139,7 +139,7 @@ class Outbox:
         for entry in self._entries.values():
             entry.state = State.SENT if entry.number else State.WAITING
 
-        # Repeat the last handled message too. The server skips it, and acknowledges it after any missed refusal.
+        # Resend the last processed message too. The server skips it, but acknowledges it after any missed rejections.
         first_number = max((number for number in self._numbered if number <= handled_number), default=0)
         self._resend_queue = deque(entry for number, entry in self._numbered.items() if number >= first_number)
 
@@ -195,7 +195,7 @@ class Outbox:
         entry.state = State.POSTPONED
 
     def remove(self, *entries: Entry) -> None:
-        """Remove messages."""
+        """Remove messages from the outbox and its storage."""
         self.storage.remove([entry.place for entry in entries])
         for entry in entries:
             del self._entries[entry.place]
@@ -207,13 +207,13 @@ class Outbox:
         for entry in self._entries.values():
             subject = entry.subject
             if entry.number:
-                # The message awaits its response. Later ones may pass it only if it holds positions.
+                # This message is awaiting a response, which blocks later messages unless it is a location batch.
                 if subject != _POSITIONS:
                     return None
             elif entry.state is not State.WAITING or subject in blocked_subjects:
                 blocked_subjects.add(subject)
             elif blocked_subjects and entry.ends_shift:
-                # Going offline releases jobs that are not picked up, and a blocked message may report a pickup.
+                # Going offline releases jobs that have not been picked up, and a blocked message may report a pickup.
                 blocked_subjects.add(subject)
             else:
                 return entry
@@ -237,7 +237,7 @@ class Storage:
     """In-memory allocator for ``Entry.place`` and ``Entry.number``. ``OutboxFile`` adds persistence."""
 
     def __init__(self) -> None:
-        # The token of the last session, and the highest number received from the server in it.
+        # The last session's resume token, and the highest sequence number received from the server in that session.
         self.resume_token = ""
         self.last_received = 0
 
@@ -262,7 +262,7 @@ class Storage:
         """Clear a message's sequence number."""
 
     def remove(self, places: Sequence[int], /) -> None:
-        """Remove messages."""
+        """Delete the messages with these keys."""
 
     def save_session(self, resume_token: str, last_received: int) -> None:
         """Save the state needed to resume the session."""
@@ -271,15 +271,15 @@ class Storage:
 
 
 _KINDS: dict[str, type[Message]] = {kind.DESCRIPTOR.name: kind for kind in get_args(Message)}
-# The file shrinks when messages leave, and keeps no trace of their photos and positions.
+# Deleting messages shrinks the file and leaves no trace of their photos and positions.
 _SETTINGS = """
 PRAGMA locking_mode = EXCLUSIVE;
 PRAGMA auto_vacuum = FULL;
 PRAGMA journal_size_limit = 0;
 PRAGMA secure_delete = ON;
 """
-# Creates version 0 of the schema if the file is new, then migrates it to version 1. In version 0, the column ``number``
-# was both a message's key and its number on the stream.
+# Creates schema version 0 if the file is new, then migrates it to version 1. In version 0, the ``number`` column was
+# both a message's key and its stream sequence number.
 _SCHEMA = """
 VACUUM;
 BEGIN;
@@ -310,7 +310,7 @@ class OutboxFile(Storage):
 
     def __init__(self, path: Path, courier_id: str) -> None:
         self._path = path
-        # Only the user may read the file, because it contains positions.
+        # Make the file readable only by its owner, because it contains location data.
         os.close(os.open(path, os.O_CREAT | os.O_RDWR, 0o600))
         self._database = sqlite3.connect(path, timeout=0.0)
 

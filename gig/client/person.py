@@ -34,9 +34,9 @@ from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import rating_service_pb2 as rating_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-# The server reads this as the id of the caller.
+# A placeholder that the server replaces with the caller's ID.
 ME = "(me)"
-# Seconds that a call waits for an erasure, which searches the market's whole log.
+# Timeout for an erasure request, in seconds. Erasure scans the market's entire log.
 ERASURE_LIMIT_S = 900.0
 
 
@@ -55,7 +55,7 @@ class AsyncClient:
             again if the server rejects the token.
     """
 
-    # The role by which ``call`` finds the request field for the caller's id, unless the ``Server`` names a role.
+    # The default role, which ``call`` uses to find the request field for the caller's ID. ``Server.role`` overrides it.
     _role: ClassVar[str]
 
     def __init__(self, server: str | Server, person_id: str, token: Token) -> None:
@@ -108,7 +108,7 @@ class AsyncClient:
         role = self._server.role or self._role
 
         defaults = {"request_id": new_request_id()}
-        # The roles in ``access.own`` may call the method only about themselves.
+        # Roles listed in ``access.own`` may call the method only for their own data.
         if f"ROLE_{role.upper()}" in map(options_pb.Role.Name, access.own):
             id_field = access.own_field or f"{role}_id"
             defaults[id_field] = self._person_id
@@ -204,7 +204,7 @@ class AsyncClient:
 class AsyncPerson(AsyncClient):
     """Methods shared by the rider and courier clients, covering ratings, decisions, balances and personal data."""
 
-    # The side that the person takes in ratings.
+    # Whether the person gives ratings as a client or as a courier.
     _side: ClassVar[job_pb.Actor.ValueType]
 
     async def rate(

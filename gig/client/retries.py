@@ -13,7 +13,7 @@ import grpc
 
 from gig.client.errors import CallError
 
-# The longest pause after the first failure. It doubles after each further one.
+# The maximum backoff after the first failure. It doubles with each subsequent failure.
 FIRST_PAUSE_S = 0.5
 
 
@@ -61,9 +61,9 @@ class Retries:
         if error.code not in self.codes:
             return None
         if error.retry_s is not None:
-            return error.retry_s * random.uniform(1.0, 1.25)  # with jitter, so that apps do not retry together
+            return error.retry_s * random.uniform(1.0, 1.25)  # add jitter so that apps do not all retry at once
         if error.code is grpc.StatusCode.RESOURCE_EXHAUSTED:
-            return None  # The response is too large, for example.
+            return None  # Not a rate limit. For example, the response is too large.
 
         doublings = min(failures - 1, 10)
         max_pause_s = min(FIRST_PAUSE_S * 2**doublings, self.longest_pause_s)

@@ -14,17 +14,17 @@ from gig.client.errors import Unavailable
 from gig.client.retries import Retries
 
 OPTIONS: tuple[tuple[str, int], ...] = (
-    # Connect again soon after a restart; by default, gRPC waits up to two minutes.
+    # Reconnect quickly after a server restart. By default, gRPC backs off for up to two minutes.
     ("grpc.initial_reconnect_backoff_ms", 200),
     ("grpc.max_reconnect_backoff_ms", 2_000),
-    # Notice within 40 s that a phone has lost its network. The server allows one HTTP/2 ping in 5 s.
+    # Detect within 40 s that a phone has lost its network. The server allows one HTTP/2 ping every 5 s.
     ("grpc.keepalive_time_ms", 30_000),
     ("grpc.keepalive_timeout_ms", 10_000),
     ("grpc.http2.max_pings_without_data", 0),
-    # Zones and long lists are larger than gRPC's limit of 4 MiB.
+    # Zone documents and long lists can exceed gRPC's default limit of 4 MiB.
     ("grpc.max_receive_message_length", 16 << 20),
 )
-# A token, or a function that returns one. The function runs before the first call, and after a token is refused.
+# A token, or a function that returns one. The function is called before the first request and after a rejected token.
 Token: TypeAlias = str | Callable[[], str] | Callable[[], Awaitable[str]]
 Metadata: TypeAlias = tuple[tuple[str, str], ...]
 
@@ -89,7 +89,7 @@ class Credentials:
         self._scope_metadata: Metadata = tuple((f"gig-{name}", value) for name, value in scope.items() if value)
 
         self._metadata: Metadata | None = None
-        # Calls at the same time share a new token.
+        # Ensures that concurrent requests share a single token refresh.
         self._renewal_lock = asyncio.Lock()
 
     async def get_metadata(self) -> Metadata:
@@ -101,7 +101,7 @@ class Credentials:
         """
         async with self._renewal_lock:
             if self._metadata is None:
-                token = (await self._fetch_token()).strip()  # files with a token often end with a line break
+                token = (await self._fetch_token()).strip()  # token files often end with a newline
                 _check_sendable("token", token)
                 self._metadata = (("authorization", f"Bearer {token}"), *self._scope_metadata)
             return self._metadata
@@ -119,7 +119,7 @@ class Credentials:
             return self._token
 
         try:
-            # A plain function can block, for example while it asks an identity provider.
+            # A synchronous function may block, for example while it contacts an identity provider.
             token: str | Awaitable[str] = await asyncio.to_thread(self._token)
             return token if isinstance(token, str) else await token
         except OSError as error:

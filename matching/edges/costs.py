@@ -107,7 +107,6 @@ def compute_extra_trip_s(problem: Problem, job: Ints, courier: Ints) -> Floats:
 
 
 def _compute_detour_cost(weights: Weights, detour_s: Floats, extra_trip_s: Floats) -> Floats:
-    """Return the ``detour`` term."""
     return weights.detour * detour_s + weights.slower * extra_trip_s
 
 

@@ -57,7 +57,7 @@ def _may_be_crowded(jobs: Ints, problem: Problem) -> bool:
 
 
 class Crowds:
-    """Maintains a maximum matching between jobs and couriers as the search adds pairs.
+    """A maximum matching between jobs and couriers, updated as the search adds pairs.
 
     Attributes:
         courier_of (jobs,): The courier matched to each job, or MISSING.

@@ -27,7 +27,7 @@ class EdgeRoutes:
     served_s: Floats
 
     def get_route(self, edge: int) -> tuple[Ints, Floats]:
-        """Return the stops of one edge, and when each is served."""
+        """Return an edge's stops and the times at which they are served."""
         stops = slice(int(self.first_stop[edge]), int(self.first_stop[edge + 1]))
         return self.stop[stops], self.served_s[stops]
 
@@ -78,11 +78,11 @@ class Candidates:
         )
 
     def members(self, edge: int) -> list[int]:
-        """Return the jobs of one edge."""
+        """Return an edge's jobs, without padding."""
         return [job for job in self.jobs[edge].tolist() if job != MISSING]
 
     def all_single(self) -> bool:
-        """Return whether every edge has one job."""
+        """Return whether every edge has exactly one job."""
         return self.jobs.shape[1] == 1 or bool(self.is_single().all())
 
     def is_single(self, start: int = 0, stop: int | None = None) -> Bools:

@@ -163,7 +163,7 @@ class RoutedPart(NamedTuple):
 
 
 class RoutedEdges:
-    """Accumulates edges and their cheapest feasible routes in ``parts``, charging the work to ``budget``."""
+    """A collector that stores edges and their cheapest feasible routes in ``parts`` and charges work to ``budget``."""
 
     def __init__(self, problem: Problem, budget: DeterministicTime) -> None:
         self.problem = problem

@@ -233,7 +233,7 @@ class Pass:
 
 
 class Search:
-    """Finds eligible couriers for jobs in successively wider passes.
+    """A search for eligible couriers that proceeds in successively wider passes.
 
     Attributes:
         removed (jobs, filters): How many couriers each filter rejected. Incomplete until ``count_removed`` is called.
@@ -337,7 +337,7 @@ class Search:
             cells = job[is_removed] * FILTER_COLUMNS + code[is_removed]
             counts += np.bincount(cells, minlength=counts.size).reshape(counts.shape)
 
-        # If the search has seen everyone within reach, all others are too far away.
+        # If the search covered everyone within reach, all other couriers are too far away.
         counts[:, _REACH] += self._exhausted * (capable_count - self._eligible_count - counts.sum(axis=1))
 
         for exclusion in self.filters.exclusions:

@@ -49,7 +49,7 @@ def find_queue_candidates(search: Search) -> tuple[Pairs, Ints]:
 
 
 class ZoneQueue:
-    """Matches a zone's jobs to its waiting couriers in queue order."""
+    """A matching between a zone's jobs and its waiting couriers, built in queue order."""
 
     def __init__(self, search: Search, jobs: Ints, zone: int) -> None:
         couriers = search.problem.couriers
@@ -126,9 +126,9 @@ class ZoneQueue:
 
         Args:
             rows (n,): The indices of these jobs in ``jobs``.
-            code (n, checked couriers): The filter that removes each pair, or PASSES.
-            eligible (n,): How many chosen couriers can take each job.
-            candidates (n,): How many of them are candidates.
+            code (n, checked couriers): The filter that rejected each pair, or PASSES.
+            eligible (n,): How many of the selected couriers can take each job.
+            candidates (n,): How many of those are candidates.
         """
         job = self.jobs[rows]
         removed = self._search.removed

@@ -143,7 +143,7 @@ class Filter:
 
 
 class CapabilityFilter(Filter, ABC):
-    """Compares a job's requirements with each courier's capabilities."""
+    """A filter that compares a job's requirements with each courier's capabilities."""
 
     constraint: ClassVar[Constraint]
 
@@ -161,7 +161,7 @@ class CapabilityFilter(Filter, ABC):
 
 
 class PairFilter(Filter, ABC):
-    """Checks job-courier pairs independently of the courier's other jobs."""
+    """A filter that checks job-courier pairs independently of the courier's other jobs."""
 
     # The constraint to report for a proposed plan, or None if proposed plans are exempt from the filter.
     constraint: ClassVar[Constraint | None] = None
@@ -172,7 +172,7 @@ class PairFilter(Filter, ABC):
 
 
 class PickupFilter(Filter, ABC):
-    """Checks the travel time or the arrival time of a courier who goes directly to a pickup."""
+    """A filter on the travel or arrival time of a courier who goes directly to a pickup."""
 
     @abstractmethod
     def bound(self, pickups: Pickups) -> tuple[Floats, Floats | float]:
@@ -180,7 +180,7 @@ class PickupFilter(Filter, ABC):
 
 
 class RouteFilter(Filter, ABC):
-    """Checks the routes of couriers who serve several stops."""
+    """A filter on the routes of couriers who serve several stops."""
 
     @abstractmethod
     def limits(self, routes: Routes) -> Iterator[Limit]:
@@ -192,7 +192,7 @@ class RouteFilter(Filter, ABC):
 
 
 class ArrivalFilter(PickupFilter, RouteFilter, ABC):
-    """Applies a pickup bound to every new pickup on a route."""
+    """A filter that applies a pickup bound to every new pickup on a route."""
 
     constraint: ClassVar[Constraint]
 
@@ -203,11 +203,11 @@ class ArrivalFilter(PickupFilter, RouteFilter, ABC):
 
 
 class ExclusionFilter(PairFilter):
-    """Rejects the pairs listed for this filter in ``Problem.exclusions``.
+    """A filter that rejects the pairs listed for it in ``Problem.exclusions``.
 
     Attributes:
         job, courier: The pairs, sorted by job, then courier.
-        count (jobs,): How many pairs each job has.
+        count (jobs,): The number of excluded pairs per job.
     """
 
     def __init__(self, problem: Problem) -> None:

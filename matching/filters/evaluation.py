@@ -48,7 +48,7 @@ class CheckedPairs:
 
 
 class PairCheck:
-    """Evaluates the pair filters and pickup filters.
+    """An evaluator for the pair filters and pickup filters.
 
     Couriers with no accepted stops need no further checks. For other couriers, the pickup filters are skipped because
     the result depends on the route.
@@ -70,7 +70,7 @@ class PairCheck:
         self.expected_removal = _estimate_removed_share(self._filters)
 
     def check(self, job: Ints, courier: Ints) -> CheckedPairs:
-        """Evaluate pairs (E,)."""
+        """Apply the filters to the given job-courier pairs (E,)."""
         if not job.size:
             return CheckedPairs(np.zeros(0, np.int8), np.zeros(0), np.zeros(0))
 

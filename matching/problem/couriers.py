@@ -128,7 +128,7 @@ class Couriers:
     def build_unrestricted(
         cls, latitude: Floats, longitude: Floats, capabilities: Capabilities, **columns: Any
     ) -> Couriers:
-        """Return couriers who are free now and can go anywhere. ``columns`` override these defaults."""
+        """Build couriers who are available now and have no restrictions. ``columns`` overrides the defaults."""
         count = latitude.size
         defaults: dict[str, Any] = {
             "idle_s": np.zeros(count),

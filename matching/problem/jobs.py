@@ -230,7 +230,7 @@ class OpenJobs:
     def build_unrestricted(
         cls, latitude: Floats, longitude: Floats, to_latitude: Floats, to_longitude: Floats, **columns: Any
     ) -> OpenJobs:
-        """Return jobs that any courier can serve at any time. ``columns`` override these defaults."""
+        """Build jobs that any courier can serve at any time. ``columns`` overrides the defaults."""
         count = latitude.size
         defaults: dict[str, Any] = {
             "age_s": np.zeros(count),
@@ -262,7 +262,7 @@ class OpenJobs:
         return self.ends() if self.stops is None else self.stops
 
     def ends(self) -> JobStops:
-        """Return the pickup and the drop-off of each job."""
+        """Return just the pickup and drop-off of each job, without intermediate stops."""
         forever = np.full(len(self), np.inf)
         load = self.needs.load
 

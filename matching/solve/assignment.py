@@ -74,7 +74,7 @@ class Assignment:
         edge = self.edge[job]
         own_courier = candidates.courier[edge] if edge != MISSING else MISSING
 
-        # The edges of a job are contiguous and sorted by cost.
+        # Each job's edges are contiguous and sorted by cost.
         start, stop = candidates.job.searchsorted((job, job + 1)).tolist()
         is_other = candidates.courier[start:stop] != own_courier
         if candidates.jobs.shape[1] > 1:

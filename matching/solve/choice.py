@@ -20,7 +20,7 @@ from matching.solve.min_cost_flow import SolverFailed, compute_courier_prices
 def _find_greedy_edges(candidates: Candidates, age_s: Floats, free_later: Bools) -> Ints:
     """Greedily select each job's edge, or MISSING, shape (jobs,), int64. Requires single-job edges.
 
-    The oldest job chooses first, and gets its nearest courier.
+    Jobs are processed oldest first, and each takes the nearest remaining courier.
 
     Args:
         candidates: The edges to choose from.

@@ -330,7 +330,7 @@ def _build_checked_edges(problem: Problem, candidates: Candidates, routes: list[
 
 
 def _find_broken_limit(problem: Problem, candidates: Candidates, route: Route) -> str | None:
-    """Return why a round must not offer this route, or None.
+    """Return the reason why a round may not offer this route, or None if it is allowed.
 
     These limits are not in ``check_plan``, because they do not apply to an operator's plan.
     """
@@ -358,7 +358,7 @@ def _find_broken_limit(problem: Problem, candidates: Candidates, route: Route) -
 
 
 def _parse_stop_order(problem: Problem, route: Route, stops: Sequence[int], accepted: int, lengths: Ints) -> Ints:
-    """Return the stops of a route, numbered as in ``Points``."""
+    """Validate a route's stop sequence and convert it to ``Points`` numbering."""
     required_stops = [ACCEPTED] * accepted + np.repeat(route.jobs, lengths[list(route.jobs)]).tolist()
     if sorted(stops) != required_stops:
         raise ValueError(f"the stops of courier {route.courier} must be an order of {required_stops}, got {stops}")

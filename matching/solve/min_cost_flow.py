@@ -36,13 +36,13 @@ def solve(job: Ints, courier: Ints, cost: Ints, unmatched: Ints) -> Ints:
     optimal solution, so they are pruned.
 
     Args:
-        job (E,): The job of each edge.
-        courier (E,): The courier of each edge.
-        cost (E,): The cost of each edge.
+        job (E,): Each edge's job.
+        courier (E,): Each edge's courier.
+        cost (E,): Each edge's cost.
         unmatched (jobs,): The cost of leaving each job unmatched.
 
     Returns:
-        The chosen edge of each job, or MISSING, shape (jobs,), int64.
+        The edge selected for each job, or MISSING, shape (jobs,), int64.
 
     Raises:
         SolverFailed: OR-Tools found no optimal solution.

@@ -239,7 +239,7 @@ def _find_nearest_cells(points: _Points, centres: Floats) -> tuple[Floats, Ints]
 # Within a component, every cell is reachable from every other.
 
 NO_COMPONENT = -1
-# A component counts as small if its cell count is below this fraction of the largest component's.
+# A component counts as small if it has fewer cells than this fraction of the largest component.
 FRAGMENT_SHARE = 0.1
 # A small component this close to a larger one is treated as a fragment, such as a gated car park.
 NEAR_M = 500.0

@@ -124,7 +124,7 @@ def _compute_delay_s(timetable: Timetable, courier: int, run: Run, trip: range) 
 
 
 class _Planner:
-    """Manages the itineraries during one round. ``runs`` contains only couriers with planned jobs."""
+    """The planning state for one round. ``runs`` contains itineraries only for couriers with planned jobs."""
 
     def __init__(self, bookings: Bookings, budget: DeterministicTime) -> None:
         self._bookings = bookings

@@ -12,7 +12,7 @@ from matching.schedule import to_finite
 
 
 class Promises:
-    """Checks routes against their jobs' promised times and maximum ride times.
+    """The promised times and maximum ride times that pooled routes must respect.
 
     Args:
         problem: The round.

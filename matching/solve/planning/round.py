@@ -78,7 +78,7 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
     sharing = problem.sharing
     is_pickup = costs.is_new_pickup[routes]
 
-    # If goods are ready early, the courier leaves early and must already have the next pickup.
+    # If goods are ready early, the courier leaves early and must already have been offered the next pickup.
     served_s, driving_s, _ = costs.compute_times(routes, courier, if_early=True)
     sets_off_s = np.concatenate([problem.couriers.starts_in_s[None, courier], served_s[:-1]])
     previous = costs.get_previous_nodes(routes, courier)
@@ -91,7 +91,7 @@ def _must_begin(costs: RouteCosts, routes: Ints, courier: Ints) -> Bools:
     # A job that expires soon cannot wait either. Node 2j is the pickup of job j.
     is_due = (sets_off_s < commitment.next_round_s) | np.isin(routes, 2 * problem.expiring)
 
-    # A courier on a tour drives on to the next drop-off at once, so a pickup planned before it must be offered now.
+    # A courier on a tour heads straight to the next drop-off, so a pickup planned before it must be offered now.
     is_next = np.arange(len(routes))[:, None] <= costs.frozen[courier]
     parcel_nodes = costs.first_accepted + np.flatnonzero(problem.couriers.plans.is_parcel)
     is_due |= is_next & is_here_or_later(np.isin(routes, parcel_nodes))

@@ -79,7 +79,7 @@ class Nodes(Columnar):
 
 
 def build_nodes(problem: Problem) -> Nodes:
-    """Return the nodes of all jobs and accepted stops."""
+    """Build the nodes for all jobs and accepted stops."""
     return Nodes.concat([_build_job_nodes(problem), _build_accepted_nodes(problem)])
 
 
@@ -104,7 +104,7 @@ def to_point_order(route: list[int], accepted: list[int], jobs: Ints, stop_count
 
 
 def _build_job_nodes(problem: Problem) -> Nodes:
-    """Return the two nodes of each job."""
+    """Build two nodes per job: one for its pickup and one for its remaining stops."""
     jobs = problem.jobs
     weights = problem.weights
     travel = problem.travel
@@ -162,7 +162,6 @@ def _build_job_nodes(problem: Problem) -> Nodes:
 
 
 def _build_accepted_nodes(problem: Problem) -> Nodes:
-    """Return a node for each accepted stop."""
     plans = problem.couriers.plans
     travel = problem.travel
     spread_s = np.minimum(plans.ready_spread_s, BUSY_SPREAD_S)
@@ -231,7 +230,7 @@ def _list_insertions(length: int) -> tuple[Ints, Ints]:
 
 
 class RouteCosts:
-    """Evaluates routes for a problem's couriers, charging the work to ``budget``.
+    """A route evaluator for a problem's couriers, which charges its work to ``budget``.
 
     Attributes:
         accepted (W, couriers): Each courier's route without new jobs. Accepted stops are never resequenced.
@@ -267,7 +266,7 @@ class RouteCosts:
         in_progress = -np.minimum(nodes.load[self.accepted, -1], 0).sum(axis=0)
         self.offer_capacity: Ints = np.clip(sharing.jobs_per_courier - in_progress, 0, sharing.jobs_per_offer)
 
-        # Everything that does not depend on the route is computed once.
+        # Precompute everything that does not depend on the route.
         self._table = self._build_leg_table()
         self._loads = self._find_binding_loads()
         self._bonus = weights.courier_waiting * couriers.idle_s + weights.income_gap * couriers.income_gap
@@ -373,13 +372,13 @@ class RouteCosts:
         """Schedule a batch of routes.
 
         Args:
-            routes (W, B): The nodes of each route.
-            courier (B,): The courier of each route.
-            if_early: Assume that goods are ready earlier than estimated.
+            routes (W, B): Each route's nodes.
+            courier (B,): Each route's courier.
+            if_early: Whether to assume that goods are ready earlier than estimated.
 
         Returns:
-            When each node is served, the driving time to it, and the minimum time since the node before it. All are in
-            seconds, shape (W, B).
+            The time at which each node is served, the driving time to it, and the minimum time since the previous
+            node. All are in seconds, shape (W, B).
         """
         nodes = self.nodes
         couriers = self.problem.couriers

@@ -98,9 +98,9 @@ class Timetable:
         self.aim_s[self.first_accepted :][~plans.is_parcel] = -np.inf
 
     def _compute_slack_s(self) -> Floats:
-        """Return the policy's reserve before each parcel's deadline, shape (nodes,). Other nodes have none.
+        """Return the policy's safety margin before each parcel's deadline, shape (nodes,); 0 for other nodes.
 
-        It is proportional to the longest time that the parcel can be under way, because delays accumulate.
+        The margin is proportional to the parcel's maximum time in transit, because delays accumulate.
         """
         start_s = np.maximum(self.nodes.earliest_s, 0)
         pickups = slice(0, self.first_accepted, 2)
@@ -209,7 +209,7 @@ class Timetable:
     def find_late_jobs(self, courier: int, run: Run, *, or_at_risk: bool = False) -> set[int]:
         """Return the itinerary's planned jobs that are late at any stop or picked up after the shift ends.
 
-        With ``or_at_risk``, also return the parcels that have used more than half of their reserve.
+        With ``or_at_risk``, also return the parcels that have used more than half of their safety margin.
         """
         due_s = self.nodes.due_s - self._slack_s / 2 if or_at_risk else self.nodes.due_s
         served_s = self.schedule(courier, run).served_s

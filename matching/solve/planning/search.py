@@ -61,9 +61,9 @@ class Plan:
     """A route for each courier.
 
     Attributes:
-        routes (W, couriers): The nodes of each route.
-        cost (couriers,): The cost of each route, in seconds.
-        courier (jobs,): The courier of each job, or MISSING.
+        routes (W, couriers): Each route's nodes.
+        cost (couriers,): Each route's cost, in seconds.
+        courier (jobs,): Each job's courier, or MISSING.
     """
 
     routes: Ints
@@ -83,7 +83,7 @@ class Plan:
 
 def remove_nodes(routes: Ints, is_removed: Bools) -> Ints:
     """Return the routes (W, B) without the masked nodes."""
-    # A stable sort moves the removed nodes to the end, and keeps the order of the others.
+    # A stable sort moves the removed nodes to the end and preserves the order of the rest.
     new_routes = np.take_along_axis(routes, np.argsort(is_removed, axis=0, kind="stable"), axis=0)
     new_routes[np.sort(is_removed, axis=0)] = END
     return new_routes
@@ -301,7 +301,7 @@ class RouteSearch:
             best = best_two[is_best]
             second_best = best_two[~is_best]
 
-            # If a job has only one feasible route, its second best option is to stay unplanned.
+            # If a job has only one feasible route, its second-best option is to stay unrouted.
             second_best_s = self._unplanned_s.copy()
             second_best_s[job[second_best]] = added_s[second_best]
             noise = self._random.uniform(1, REGRET_NOISE, best.size)
@@ -320,7 +320,7 @@ class RouteSearch:
             routes[:, stale], cost[stale], added_s[stale] = self._try_insertions(plan, job[stale], courier[stale])
 
     def _keep_better(self, plan: Plan, trial: Plan) -> float:
-        """Copy the improvements of ``trial`` into ``plan``, and return the seconds saved.
+        """Copy the improvements from ``trial`` into ``plan``, and return the saving in seconds.
 
         Routes that have traded jobs form a component, which is copied only if its total cost is lower.
         """
@@ -361,7 +361,7 @@ class RouteSearch:
         job = self._job[pairs]
         courier = self._courier[pairs]
 
-        # The first COURIERS_TRIED / 2 couriers are always tried. After them, the probability falls with the rank.
+        # Always try the first COURIERS_TRIED / 2 couriers. Beyond that, the probability decreases with rank.
         is_tried = self._random.random(pairs.size) * (self._rank[pairs] + 1) < COURIERS_TRIED / 2
         is_tried |= former_courier[job] == courier
         return job[is_tried], courier[is_tried]

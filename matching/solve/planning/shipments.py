@@ -91,7 +91,7 @@ def improve_runs(
         may_be_late (m,): Which jobs to insert even if they cannot be served on time.
         budget: Limits the improvement phase. Insertion always runs to completion.
     """
-    # Late jobs get another chance to be on time. So do jobs at risk, if a courier has nothing to do.
+    # Unassign late jobs so that they get another chance to be on time. If a courier is idle, include at-risk jobs too.
     has_idle_courier = not all(runs.values())
     on_time_runs = {
         courier: timetable.remove_jobs(run, timetable.find_late_jobs(courier, run, or_at_risk=has_idle_courier))
