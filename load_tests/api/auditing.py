@@ -26,7 +26,7 @@ def audit(
     layout: str | Path | None = None,
     roads: str | Path | None = None,
 ) -> Audit:
-    """Describe pay, and test whether couriers are treated differently, like `gig audit`.
+    """Summarise pay and test whether couriers are treated unequally. This is the Python equivalent of `gig audit`.
 
     To audit replays, pass ``audit=True`` to ``compare`` or ``replay``, and read ``Results.audits``.
 
@@ -38,7 +38,7 @@ def audit(
         roads: For an event log, the road network that the market used.
 
     Returns:
-        The description of pay, and the verdict, effect and confidence interval of each test.
+        The pay summary, and each test's verdict, effect size and confidence interval.
 
     Raises:
         TraceError: The input cannot be read, or a column cannot be tested. Invalid rows are skipped and counted.

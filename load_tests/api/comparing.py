@@ -46,7 +46,7 @@ class Variant:
             "plain" for rides.
         matcher: A plugin that takes a ``MatchingProblem`` and returns (job, courier) pairs or routes.
         pricing: A plugin that takes a ``PricingProblem`` and returns the fare and pay as integers in minor units.
-        pay: A plugin that takes a ``PayProblem`` and returns the pay of one offer, in minor units.
+        pay: A plugin that takes a ``PayProblem`` and returns the pay for one offer, in minor units.
         advice: A plugin that takes an ``AdviceProblem`` and returns (courier, place) pairs.
         behaviour: A plugin that takes a ``Choice`` and returns the probability that the person says yes.
 
@@ -196,7 +196,7 @@ def _end_if_imported_by_worker() -> None:
 
 
 def check_arguments(trace: object, variants: object, processes: object = None, ray: object = None) -> None:
-    """Raise ExperimentError for the first argument of a wrong kind."""
+    """Validate the types and values of the main arguments. Raises ExperimentError for the first invalid one."""
     if not isinstance(trace, Trace | str | Path):
         raise ExperimentError(f"trace must be a path, or a result of read_trace or generate_trace, not {trace!r:.60}")
 
@@ -226,7 +226,7 @@ def _parse_seeds(value: int | Iterable[int]) -> tuple[int, ...]:
 
 
 def to_behaviour_name(value: object) -> str | None:
-    """Return the argument ``behaviour`` as a text. Raises ExperimentError if it is neither a name nor a path."""
+    """Convert the ``behaviour`` argument to a string. Raises ExperimentError unless it is a name, a path or None."""
     if not isinstance(value, str | Path | None):
         raise ExperimentError(
             f"behaviour must be a preset's name such as 'lively', or a TOML file, not a {type(value).__name__}. "
@@ -242,7 +242,7 @@ def _to_absolute_path(argument: str, value: str | Path | None) -> Path | None:
 
 
 def load_variants(variants: Sequence[Variant | str], trace: Trace) -> tuple[design.Variant, ...]:
-    """Load the policies and the plug-ins. Raises PolicyError and PluginError."""
+    """Load each variant's policy and plugins. Raises PolicyError or PluginError."""
     from_texts = iter(preparing.parse_variants([variant for variant in variants if isinstance(variant, str)]))
     return tuple(
         next(from_texts) if isinstance(variant, str) else _load_variant(variant, trace) for variant in variants

@@ -88,7 +88,7 @@ def environment(
 
     behaviour_model = preparing.choose_behaviour(loaded_trace, to_behaviour_name(behaviour))
     measured = parse_window(window, loaded_trace, agent_variant.policy)
-    # Each episode gets its own copy of the plug-ins, as each replay does.
+    # As with replays, each episode gets its own copy of the plugins.
     plugins = pack_plugins(agent_variant.plugins)
 
     def build_scenario(seed: int) -> Scenario:
@@ -98,7 +98,7 @@ def environment(
 
     env = DispatchEnv(build_scenario, reward, jobs, candidates)
 
-    # With its specification, Gymnasium can make copies of the environment.
+    # Gymnasium needs the spec to make copies of the environment.
     arguments = {"trace": trace, "variant": variant, "reward": reward, "behaviour": behaviour, "window": window}
     env.spec = replace(gymnasium.spec(ENVIRONMENT_ID), kwargs=arguments | {"jobs": jobs, "candidates": candidates})
     return env

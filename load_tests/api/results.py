@@ -20,7 +20,7 @@ from services.audit.results import Audit
 
 
 class Folder:
-    """The folder of an experiment. Without a path, it is a temporary one that lasts as long as this object."""
+    """An experiment's output directory. Defaults to a temporary directory that is deleted along with this object."""
 
     def __init__(self, path: Path | None) -> None:
         self.path = path or Path(tempfile.mkdtemp(prefix="gig-results-"))
@@ -43,7 +43,7 @@ class Results:
     """
 
     def __init__(self, experiment: Experiment, findings: Findings, folder: Folder) -> None:
-        """Wrap the findings of an experiment."""
+        """Wrap an experiment's findings."""
         self._experiment = experiment
         self._findings = findings
         self._folder = folder

@@ -1,4 +1,4 @@
-"""Open the audit's input with the readers of traces: a table, a worker's archive, a trace or a log file."""
+"""Load the input for an audit (a table, a worker's archive, a trace or a log file) using the trace readers."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ Table = Path | pl.DataFrame
 
 
 class TableLayout(Units):
-    """A layout file, in the same form as that of a trace. It maps the audit's column names to the user's."""
+    """A layout file, which maps the audit's column names to the user's. The format is the same as for traces."""
 
     columns: Mapping[str, Origin] = {}
     candidate_columns: Mapping[str, Origin] = {}
 
 
 def normalise_attributes(by: Sequence[str]) -> list[str]:
-    """Return the names that the user's columns have in the observations."""
+    """Convert user-supplied column names to the names used in the observations."""
     return ["tip_minor_units" if name == "tip" else name for name in map(normalise_name, by)]
 
 
@@ -50,11 +50,11 @@ def read_observations(
     layout: Path | None = None,
     by: Sequence[str] = (),
 ) -> Observations:
-    """Read any input of the audit, detecting its kind. Tables keep the extra columns ``by``.
+    """Read any kind of audit input, detecting its format. ``by`` lists extra columns to keep from a table.
 
     Raises:
         TraceError, AuditError: A table, layout or trace is invalid.
-        LogFileError, DamagedLog: A log is damaged.
+        LogFileError, DamagedLog: The event log is corrupt.
     """
     if isinstance(source, pl.DataFrame) or (isinstance(source, Path) and (layout or _is_table(source))):
         return _read_tables(source, candidates, layout, by)
@@ -89,7 +89,7 @@ def _observe_trace(trace: Trace) -> Observations:
 
 
 def _observe_archive(path: Path) -> Observations:
-    """Read an archive directly, because a trace would drop its tips and the trips without positions."""
+    """Read an archive directly, since converting it to a trace would drop tips and trips without coordinates."""
     tally = Tally()
     archive = read_archive(path, ReadOptions(), tally)
     rows = pl.DataFrame([asdict(trip) for worker in archive.workers for trip in worker.trips], infer_schema_length=None)
@@ -136,7 +136,7 @@ def _read_tables(source: Table, candidates: Table | None, layout_file: Path | No
 
 
 def _read_table(source: Table, origins: Mapping[str, Origin], tally: Tally) -> pl.DataFrame:
-    """Return a table with the audit's column names, and with amounts such as "12,50 €" as plain numbers."""
+    """Read a table, rename its columns to the audit's names, and convert amounts such as "12,50 €" to plain numbers."""
     path = source if isinstance(source, Path) else Path("table")
     for name, origin in origins.items():
         if len(list_parts(origin)) > 1 and not name.endswith(("_time", "_id")):

@@ -57,7 +57,7 @@ WINDOW_S = 30
 COURIER = "courier-1"
 QUOTED_RIDE = ride(CENTRE, (CENTRE[0] + 0.01, CENTRE[1]))
 QUOTE_EVERY_S = 0.25
-# The time limit of a call and of a statement, in seconds.
+# Timeout for RPCs and SQL statements, in seconds.
 LIMIT_S = 3600.0
 
 Task = Callable[[], Awaitable[object]]
@@ -80,7 +80,7 @@ async def run(
 
 
 def write_history(file: Path, days: int) -> None:
-    """Replay the days up to yesterday into a log file."""
+    """Simulate ``days`` days of history, ending yesterday, and write the event log to ``file``."""
     today_us = int(time.time() * SECOND) // DAY_US * DAY_US
     trace = generate_days(today_us - days * DAY_US, days, RIDES_A_DAY, COURIERS, CLIENTS, HOURS)
     policy = policies.load("plain")
@@ -93,7 +93,7 @@ def write_history(file: Path, days: int) -> None:
 
 
 async def store_history(file: Path, data_dir: Path) -> str:
-    """Store a log file in a new data directory, and return the id of its market."""
+    """Import a log file into a new data directory and return its market ID."""
     market_id = next(read_log(file)).market_opened.market_id
     postgres = EmbeddedPostgres(data_dir)
     postgres.start()
@@ -108,13 +108,13 @@ async def store_history(file: Path, data_dir: Path) -> str:
 
 
 async def time_tasks(folder: Path, market_id: str) -> Result:
-    """Serve the market in ``folder / "data"``, and time each task."""
+    """Start a server for the market in ``folder / "data"`` and time each task."""
     server = ServerProcess("--market", market_id, *UNLIMITED, data_dir=folder / "data", output=folder / "server.log")
     await server.start()
     target = Server(server.target, retries=Retries(limit_s=LIMIT_S))
 
     async def erase_client() -> None:
-        # An erasure needs a recent sign-in.
+        # Erasure requires a recent sign-in.
         async with AsyncRiderClient(target, "client-1", server.wallet.token(Role.CLIENT, "client-1")) as client:
             await client.erase_my_data()
 
@@ -165,7 +165,7 @@ def _list_tasks(
 
 
 async def _run_command(folder: Path, words: list[str]) -> None:
-    """Run `gig` in a folder. Raise RuntimeError with its message if it fails."""
+    """Run a `gig` command in ``folder``. Raises RuntimeError with the command's error output if it fails."""
     command = [sys.executable, "-m", "services", *words]
     process = await asyncio.create_subprocess_exec(
         *command, cwd=folder, env=clean_environment(), stdout=DEVNULL, stderr=PIPE
@@ -176,7 +176,7 @@ async def _run_command(folder: Path, words: list[str]) -> None:
 
 
 async def _time_task(name: str, task: Task, operator: AsyncOperatorClient) -> Result:
-    """Return the seconds of a task, and of the slowest quote meanwhile."""
+    """Return a task's duration and the worst quote latency while it ran, both in seconds."""
     print_progress(f"Timing {name}")
     began = time.perf_counter()
     running = asyncio.ensure_future(task())

@@ -25,17 +25,17 @@ MARKETS = ("north", "south")
 WORKERS = ("worker-1", "worker-2")
 EDGES = ("edge-1", "edge-2")
 NATS_SERVERS = 3
-# Market seconds per wall second.
+# Market seconds per wall-clock second.
 SPEED = 30.0
-# The call whose response shows that the market writes its log again.
+# A successful response from this RPC shows that the market is committing events again.
 WRITE_METHOD = "PlaceJob"
-# The status codes of normal refusals, for example when a courier accepts a job that its client has cancelled.
+# Status codes for expected rejections, such as when a courier accepts a job that the client has just cancelled.
 REFUSALS = frozenset({"FAILED_PRECONDITION", "NOT_FOUND"})
 
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """The load of each market. ``live_jobs``: how many must be live before a failure."""
+    """The load on each market. ``live_jobs`` is how many jobs must be active before a failure is injected."""
 
     couriers: int = 60
     jobs_per_minute: float = 40.0
@@ -43,11 +43,11 @@ class Load:
 
 
 class CallTimes:
-    """Measures the calls to one market. Implements CallTiming.
+    """A CallTiming implementation that records request latencies and failures for one market.
 
     Attributes:
-        failed_calls: How many calls failed, by method and status code. Their callers retry them.
-        max_call_s: The wall seconds of the longest unary call, including retries.
+        failed_calls: The number of failed requests, by method and status code. Callers retry these requests.
+        max_call_s: The highest unary RPC latency, including retries, in wall-clock seconds.
     """
 
     def __init__(self) -> None:
@@ -56,7 +56,7 @@ class CallTimes:
         self._waiting: list[tuple[float, asyncio.Future[float]]] = []
 
     def record_response(self, method: str, due: float, sent: float) -> None:  # noqa: ARG002
-        """Note the response to a call."""
+        """Record a response, and resolve the ``time_first_response`` calls that were waiting for it."""
         now_s = monotonic()
         if "/" not in method:  # skip couriers' stream messages, which may wait for a shared acknowledgement
             self.max_call_s = max(self.max_call_s, now_s - sent)
@@ -68,12 +68,12 @@ class CallTimes:
             self._waiting = [(since_s, future) for since_s, future in self._waiting if not future.done()]
 
     def record_failure(self, method: str, code: str) -> None:
-        """Count a call that failed, unless the market has refused it."""
+        """Count a failed request, unless it was an expected rejection."""
         if code not in REFUSALS:
             self.failed_calls[f"{method}: {code}"] += 1
 
     async def time_first_response(self, moment_s: float) -> float:
-        """Return the seconds from a moment to the first durable response to a call that was sent after it."""
+        """Return the seconds from ``moment_s`` until the first successful PlaceJob request sent after that time."""
         future: asyncio.Future[float] = asyncio.get_running_loop().create_future()
         self._waiting.append((moment_s, future))
         return await future
@@ -83,9 +83,9 @@ class BusyCluster:
     """A cluster under load.
 
     Attributes:
-        loads: The clients and couriers, by market.
-        call_times: The measurements of their calls, by market.
-        networks: The relays to NATS and PostgreSQL, by worker; empty until ``add_networks``.
+        loads: The simulated clients and couriers, keyed by market.
+        call_times: Their request latencies and failures, keyed by market.
+        networks: The relays to NATS and PostgreSQL, keyed by worker. Empty until ``add_networks`` is called.
     """
 
     def __init__(self, cluster: LocalCluster, workers: Heartbeats, size: Load, flags: tuple[str, ...]) -> None:
@@ -101,13 +101,13 @@ class BusyCluster:
         self._stack = AsyncExitStack()
 
     async def start(self, city: GeneratedCity, seed: int) -> None:
-        """Start the processes, then the clients and couriers."""
+        """Start the workers and edges, then the simulated clients and couriers."""
         await asyncio.gather(*map(self.start_worker, WORKERS), *map(self.start_edge, EDGES))
         await self.until_redundant()
 
         targets = [process.target for process in self.cluster.edges.values()]
         for number, market_id in enumerate(MARKETS):
-            # The clients of each market prefer a different edge, and switch to the others if it is lost.
+            # Each market's clients prefer a different edge, and fail over to the others if it goes down.
             target = f"ipv4:{','.join(targets[number:] + targets[:number])}"
             wallet = self.cluster.market_wallet(market_id)
             load = LoadScenario(target, wallet, self._size.couriers, survives_restarts=True)
@@ -116,7 +116,7 @@ class BusyCluster:
             load.run.timing = self.call_times[market_id]
 
     async def start_worker(self, name: str) -> None:
-        """Start a worker that stands by for all markets. A restarted worker keeps its relays."""
+        """Start a worker that can host any of the markets. A restarted worker keeps its relays."""
         flags = [*self._flags, "--solver-processes", "1"]
         if name in self.networks:
             flags += self.networks[name].flags
@@ -133,21 +133,21 @@ class BusyCluster:
             await self.restart_worker(name)
 
     async def add_replica(self) -> None:
-        """Start a synchronous replica of the database, and restart each worker in turn with a URL that names it."""
+        """Start a synchronous database replica, then restart each worker in turn with a URL that includes it."""
         async with self.cluster.waiting_for("the replica of the database"):
             await self.cluster.add_replica()
         for name in WORKERS:
             await self.restart_worker(name)
 
     async def restart_worker(self, name: str) -> None:
-        """Stop a worker gracefully, start it again, and wait until it stands by."""
+        """Restart a worker gracefully and wait until every market has a standby again."""
         await self.cluster.workers[name].stop()
         self.workers.forget(name)
         await self.start_worker(name)
         await self.until_redundant()
 
     async def until_redundant(self) -> None:
-        """Wait until a worker serves each market, and another one stands by."""
+        """Wait until every market has an active worker and a standby."""
         await self.cluster.until_redundant(self.workers, *MARKETS)
 
     async def until_busy(self) -> None:
@@ -158,16 +158,16 @@ class BusyCluster:
             await self.for_each(lambda load: load.until_busy(self._size.live_jobs))
 
     async def time_first_responses(self, since_s: float) -> float:
-        """Return the seconds from a moment until all markets have responded to a call that was sent after it."""
+        """Return the seconds from ``since_s`` until every market has completed a PlaceJob request sent after it."""
         async with self.cluster.waiting_for(f"a response to {WRITE_METHOD} in each market"):
             return max(
                 await asyncio.gather(*(times.time_first_response(since_s) for times in self.call_times.values()))
             )
 
     async def pop_failed_calls(self) -> Counter[str]:
-        """Return the calls that have failed, by method and status code, and reset these counts.
+        """Return the failed request counts, by method and status code, and reset them.
 
-        Wait for the calls in progress first. A call that one failure holds up would otherwise count towards the next.
+        Waits for in-flight requests first, so that a request delayed by one fault is not attributed to the next.
         """
         await self.for_each(lambda load: load.until_responded())
 
@@ -178,11 +178,11 @@ class BusyCluster:
         return failed
 
     async def for_each(self, work: Callable[[LoadScenario], Coroutine[Any, Any, Any]]) -> list[Any]:
-        """Run ``work`` on the load scenario of every market concurrently, and return the results."""
+        """Run ``work`` concurrently on every market's load scenario and return the results."""
         return list(await asyncio.gather(*map(work, self.loads.values())))
 
     async def find_violations(self) -> list[str]:
-        """Return what is wrong in the logs: broken rules, and acknowledgements that they do not contain."""
+        """Verify the event logs, and return any invariant violations and acknowledged changes that are missing."""
         violations = []
         for market_id, load in self.loads.items():
             settings = resolve({"database_url": self.cluster.postgres.dsn, "market": market_id})
@@ -191,17 +191,17 @@ class BusyCluster:
         return violations
 
     async def close(self) -> None:
-        """End the clients, the couriers and the relays."""
+        """Stop the simulated clients and couriers, and close the relays."""
         await self.for_each(lambda load: load.close())
         await self._stack.aclose()
 
     async def stop_and_check(self) -> dict[str, Any]:
-        """Stop everything gracefully, and compare the logs with all acknowledgements.
+        """Shut everything down gracefully and verify the event logs against all acknowledgements.
 
         Returns:
-            The counts of the run. "lost" counts acknowledged jobs that the markets do not list. "doubled" counts
-            requests that became two jobs, and offers that came twice. "violations" lists broken invariants of the logs,
-            and acknowledgements missing from the logs.
+            The run's totals. "lost" counts acknowledged jobs that are missing from the markets. "doubled" counts
+            requests that created two jobs, and offers that were delivered twice. "violations" lists violated event log
+            invariants, and acknowledged changes missing from the logs.
         """
         await self.for_each(lambda load: load.stop_placing())
         states = await self.for_each(lambda load: load.count_job_states())
@@ -221,7 +221,7 @@ class BusyCluster:
 
 @asynccontextmanager
 async def busy_cluster(size: Load, seed: int = 5) -> AsyncIterator[BusyCluster]:
-    """Yield a cluster with two edges, two workers, three NATS servers and a database, under load."""
+    """Yield a cluster under load, with two edges, two workers, three NATS servers and a database."""
     async with running_cluster(NATS_SERVERS) as cluster, track_heartbeats(cluster.nats.urls()) as workers:
         city = GeneratedCity(np.random.default_rng(seed))
         busy = BusyCluster(

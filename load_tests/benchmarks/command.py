@@ -48,15 +48,15 @@ BENCHMARKS: dict[str, Benchmark] = {
     "instances": instances.BENCHMARK,
     "replay": replay.BENCHMARK,
 }
-# Wall seconds after which `gig bench all` stops a benchmark. That is several times what the longest one needs.
+# Per-benchmark timeout for `gig bench all`, in wall-clock seconds. This is several times what the slowest one needs.
 TIMEOUT_S = 600.0
 
 bench = typer.Typer(help="Benchmark the server, matching and replays on this machine.", no_args_is_help=True)
 for _name, _benchmark in BENCHMARKS.items():
     bench.command(_name)(build_command(_benchmark))
-# This benchmark needs a file that users must get from Wolt, so `gig bench all` leaves it out.
+# Excluded from `gig bench all` because it needs a file that users must download from Wolt.
 bench.command("estimates")(build_command(estimates.BENCHMARK))
-# A history that is long enough to show anything takes minutes to build, so it leaves out this one too.
+# Also excluded, because it takes minutes to build a history long enough to give meaningful results.
 bench.command("age")(build_command(age.BENCHMARK))
 
 
@@ -65,8 +65,8 @@ class Outcome:
     """The outcome of one benchmark in `gig bench all`.
 
     Attributes:
-        reason: Why it failed or was skipped.
-        result: What it printed, if anything.
+        reason: Why the benchmark failed or was skipped.
+        result: Its parsed JSON output, if any.
     """
 
     name: str
@@ -131,7 +131,7 @@ def _select_benchmarks(only: Sequence[str], skip: Sequence[str]) -> list[str]:
 
 
 def _run_short(name: str, folder: Path | None) -> Outcome:
-    """Run a benchmark at its short size, unless something is missing."""
+    """Run the short version of a benchmark, or skip it if a prerequisite is missing."""
     benchmark = BENCHMARKS[name]
     arguments = [name, *benchmark.short.split(), "--json"]
     command = " ".join(["gig bench", *arguments])
@@ -176,7 +176,7 @@ def _run_short(name: str, folder: Path | None) -> Outcome:
 
 
 def _run_in_subprocess(arguments: Sequence[str]) -> tuple[Result | None, str | None]:
-    """Run `gig bench` with these arguments. Return its result if it printed one, and why it failed if it did."""
+    """Run `gig bench` with these arguments. Return (parsed result, failure reason), either of which may be None."""
     with (
         TemporaryFile("w+", encoding="utf-8") as output,
         subprocess.Popen(
@@ -204,7 +204,7 @@ def _run_in_subprocess(arguments: Sequence[str]) -> tuple[Result | None, str | N
             timed_out = timer.finished.is_set()
         finally:
             timer.cancel()
-            process.terminate()  # if this process is interrupted
+            process.terminate()  # in case this process was interrupted
 
         if timed_out:
             return None, f"it was stopped after {TIMEOUT_S:g} s"

@@ -28,7 +28,7 @@ from services.runtime.settings import resolve
 SPEED = 60.0
 COURIERS = 60
 JOBS_PER_MINUTE = 90.0
-# Jobs that must be live when the server is killed.
+# How many jobs must be active when the server is killed.
 LIVE_JOBS = 200
 MARKET = "crash"
 
@@ -52,7 +52,7 @@ async def _crash(folder: Path, kills: int, seed: int) -> dict[str, Any]:
     rng = np.random.default_rng(seed)
     city = GeneratedCity(rng)
 
-    # The port stays the same, so that clients can reconnect.
+    # Use a fixed port so that clients can reconnect after a restart.
     flags = ["--grpc-address", f"127.0.0.1:{free_port()}", "--market", MARKET]
     flags += prepare_city_flags(city, "plain", SPEED, folder / "zones.geojson")
     server = ServerProcess(

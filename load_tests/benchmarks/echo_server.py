@@ -15,12 +15,12 @@ from gig.v1 import job_service_pb2 as job_service_pb
 
 ECHO = "/bare.Bare/Echo"
 COUNT = "/bare.Bare/Count"
-# Wall seconds for open streams to end when the process stops.
+# Grace period for open streams at shutdown, in wall-clock seconds.
 GRACE_S = 5.0
 
 
 async def serve() -> None:
-    """Print the port, and serve until standard input closes."""
+    """Print the port number, then serve requests until standard input closes."""
 
     async def echo(
         request: job_service_pb.PlaceJobRequest, _context: grpc.aio.ServicerContext
@@ -28,7 +28,7 @@ async def serve() -> None:
         return request
 
     async def count(_requests: object, context: grpc.aio.ServicerContext) -> None:
-        """Respond with the number of positions at the end."""
+        """Read the whole stream, then respond with the number of positions received."""
         positions = 0
         while (request := await context.read()) is not grpc.aio.EOF:
             positions += len(request.locations.latitudes)
@@ -55,7 +55,7 @@ async def serve() -> None:
 
 @asynccontextmanager
 async def running_echo_server() -> AsyncIterator[grpc.aio.Channel]:
-    """Start the process and yield a channel to it. It checks no tokens."""
+    """Start the echo server in a subprocess and yield a channel to it. The server does not check tokens."""
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-m",

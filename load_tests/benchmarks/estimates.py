@@ -24,17 +24,17 @@ from load_tests.benchmarks.harness import Benchmark, Result
 
 DAY_HOURS = 24
 HELSINKI = ZoneInfo("Europe/Helsinki")
-# Orders are scored from this time on. The estimators only learn from earlier ones.
+# Orders from this time onwards are scored. Earlier orders are used only for training.
 SCORED_FROM = datetime(2020, 9, 17, tzinfo=UTC)
 SCORED_US = round(SCORED_FROM.timestamp()) * SECOND
-# The hours of UTC in which Wolt delivers. Another hour counts only if it has an order.
+# Wolt's delivery hours, in UTC. Other hours are scored only if they have an order.
 OPEN_HOURS = range(5, 21)
-# The speed of the direct trip on the straight line. The estimator learns by how much real trips differ.
+# The assumed straight-line speed for the direct trip. The estimator learns how much real trips deviate from it.
 SPEED_MPS = 5.0
 
 
 class Delivery(NamedTuple):
-    """A row of the file, with the real arrival and the one that Wolt estimated, in Unix microseconds."""
+    """One order from the file, with its actual arrival time and Wolt's estimate, both in Unix microseconds."""
 
     inputs: EstimateInputs
     arrived_us: int
@@ -80,11 +80,11 @@ def _parse_delivery(row: dict[str, str]) -> Delivery:
 
 
 def _score_arrivals(deliveries: Sequence[Delivery]) -> Result:
-    """Estimate each order when it is placed, after learning from the orders that have ended."""
+    """Score the ETA for each order at the time it was placed, training only on orders completed by then."""
     arrivals = Arrivals()
     probability = policy.load("delivery").matching.promise.probability
 
-    # A heap of the open deliveries: arrival time and job id.
+    # A heap of (arrival time, job ID) for deliveries in progress.
     ends: list[tuple[int, str]] = []
     # Each delivery with its median estimate and its promised time.
     scored: list[tuple[Delivery, int, int]] = []
@@ -116,9 +116,9 @@ def _score_arrivals(deliveries: Sequence[Delivery]) -> Result:
 
 
 def _score_demand(orders_us: Sequence[int]) -> Result:
-    """Forecast a week at each midnight of UTC, and score its first day and its last day.
+    """Make a one-week forecast at each UTC midnight, and score its first and last days.
 
-    The two baselines are the same hour of the last week, and its mean over the last four weeks.
+    The two baselines are the same hour in the previous week, and that hour's mean over the previous four weeks.
     """
     counts = Counter(at_us // HOUR_US for at_us in orders_us)
     first_hour = SCORED_US // HOUR_US

@@ -26,15 +26,15 @@ from services.cli.failures import USAGE, fail
 from services.cluster import operations
 from services.local.postgres import EmbeddedPostgres
 
-# The interval at which a supervisor checks whether a process is running.
+# Polling interval for process health checks, in seconds.
 SUPERVISE_S = 0.02
-# Seconds until a failover tool decides that the primary is lost.
+# How many seconds a failover tool takes to detect that the primary is down.
 DETECT_S = 4.0
 
 
 @asynccontextmanager
 async def kill_worker(busy: BusyCluster) -> AsyncIterator[None]:
-    """Kill the worker that serves a market."""
+    """Kill the worker that is hosting the first market."""
     name = busy.workers.find_worker(MARKETS[0])
     process = busy.cluster.workers[name]
     process.kill()
@@ -48,20 +48,20 @@ async def kill_worker(busy: BusyCluster) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def kill_edge(busy: BusyCluster) -> AsyncIterator[None]:
-    """Kill the oldest edge, which has the clients: they switched to it when the other edge was last killed."""
+    """Kill the oldest edge. All clients are connected to it, having failed over when the other edge was last killed."""
     name, process = next(iter(busy.cluster.edges.items()))
     process.kill()
 
     yield
 
     await process.wait()
-    del busy.cluster.edges[name]  # so that it is added again as the newest edge
+    del busy.cluster.edges[name]  # so that it is re-added as the newest edge
     await busy.start_edge(name)
 
 
 @asynccontextmanager
 async def kill_nats(busy: BusyCluster) -> AsyncIterator[None]:
-    """Kill the NATS server that a serving worker uses."""
+    """Kill the NATS server that the first market's worker is connected to."""
     servers = busy.cluster.nats
     number = servers.find_connected_server(busy.workers.find_worker(MARKETS[0]))
     servers.kill(number)
@@ -76,7 +76,7 @@ async def kill_nats(busy: BusyCluster) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def kill_postgres(busy: BusyCluster) -> AsyncIterator[None]:
-    """Kill PostgreSQL, which a supervisor starts again at once."""
+    """Kill PostgreSQL and restart it immediately, as a process supervisor would."""
     os.kill(busy.cluster.postgres.pid, signal.SIGKILL)
     supervisor = asyncio.create_task(_supervise(busy.cluster.postgres))
     try:
@@ -87,7 +87,7 @@ async def kill_postgres(busy: BusyCluster) -> AsyncIterator[None]:
 
 @asynccontextmanager
 async def promote_replica(busy: BusyCluster) -> AsyncIterator[None]:
-    """Pause the primary of PostgreSQL and promote its synchronous replica. Then let the old primary run for a while."""
+    """Pause the PostgreSQL primary and promote its synchronous replica. On exit, the old primary briefly runs again."""
     servers = busy.cluster.replication
     assert servers is not None, "call BusyCluster.add_replica first"
     with servers.paused_primary():
@@ -101,27 +101,27 @@ async def promote_replica(busy: BusyCluster) -> AsyncIterator[None]:
 
 
 def partition_nats(busy: BusyCluster) -> AbstractAsyncContextManager[None]:
-    """Interrupt the connections between a serving worker and all NATS servers."""
+    """Cut off the first market's worker from all NATS servers."""
     return interrupt_wires(*busy.networks[busy.workers.find_worker(MARKETS[0])].nats)
 
 
 def partition_postgres(busy: BusyCluster) -> AbstractAsyncContextManager[None]:
-    """Interrupt the connections between a serving worker and PostgreSQL."""
+    """Cut off the first market's worker from PostgreSQL."""
     return interrupt_wires(busy.networks[busy.workers.find_worker(MARKETS[0])].postgres)
 
 
 async def _supervise(database: EmbeddedPostgres) -> None:
-    # PostgreSQL does not start until the last processes of the killed server have ended, so keep trying.
+    # PostgreSQL cannot start until all of the killed server's processes have exited, so keep retrying.
     while True:
         if not database.alive:
             database.respawn()
         await asyncio.sleep(SUPERVISE_S)
 
 
-# A context manager: it causes the failure on entry, and repairs it on exit.
+# Returns a context manager that injects a failure on entry and repairs it on exit.
 Failure = Callable[[BusyCluster], AbstractAsyncContextManager[None]]
 
-# The failures by name. PROMOTIONS need BusyCluster.add_replica first, and PARTITIONS need add_networks.
+# Failures by name. Call BusyCluster.add_replica before using PROMOTIONS, and add_networks before using PARTITIONS.
 PROCESSES: dict[str, Failure] = {"worker": kill_worker, "edge": kill_edge, "nats": kill_nats, "postgres": kill_postgres}
 PROMOTIONS: dict[str, Failure] = {"promotion": promote_replica}
 PARTITIONS: dict[str, Failure] = {"partition_nats": partition_nats, "partition_postgres": partition_postgres}
@@ -189,7 +189,7 @@ async def _repeat_failure(busy: BusyCluster, kind: str, failure: Failure, repeat
 
 
 async def _hand_over(busy: BusyCluster, repeats: int) -> tuple[list[float], Counter[str]]:
-    """Return the longest call of each hand-over in seconds, and the calls that failed meanwhile."""
+    """Move markets between workers. Return each move's worst request latency in seconds, and the failed requests."""
     durations_s = []
     failed_calls = Counter[str]()
     for number in range(1, repeats + 1):
@@ -212,12 +212,12 @@ async def _hand_over(busy: BusyCluster, repeats: int) -> tuple[list[float], Coun
 
 
 async def _move(busy: BusyCluster) -> None:
-    """Move a market to the worker that stands by for it, as `gig cluster move` does."""
+    """Move the first market to its standby worker, as `gig cluster move` does."""
     await operations.move(busy.workers.connection, MARKETS[0], busy.workers.find_standbys(MARKETS[0])[0])
 
 
 async def _stop_worker(busy: BusyCluster) -> None:
-    """Stop a worker with SIGTERM, as in an upgrade, and start it again."""
+    """Stop a worker with SIGTERM and restart it, as in a rolling upgrade."""
     await busy.restart_worker(busy.workers.find_worker(MARKETS[0]))
 
 

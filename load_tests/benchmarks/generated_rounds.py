@@ -18,12 +18,12 @@ from matching.problem import (
 )
 
 CENTRE = (40.75, -73.95)
-# Standard deviations of latitude and longitude in degrees: a city of about 20 by 20 kilometres, dense in the middle.
+# Standard deviations of latitude and longitude, in degrees, for a city of about 20 by 20 km with a dense centre.
 CITY_SPREAD = (0.04, 0.05)
-# The same for the quarter with the restaurants.
+# Standard deviations for the restaurant district.
 QUARTER_SPREAD = (0.025, 0.03)
 TRAVEL = StraightLine(circuity=1.3, speeds_mps=(5.5,))
-# Bit masks with a bit for each VehicleType: bit 1 is the car, and 62 sets the bits 1 to 5.
+# VehicleType bitmasks: CAR sets bit 1, and ANY_VEHICLE sets bits 1 to 5.
 CAR = 2
 ANY_VEHICLE = 62
 RIDE_WEIGHTS = Weights(
@@ -43,7 +43,7 @@ DELIVERY_WEIGHTS = Weights(
 
 
 def generate_ride_round(seed: int, jobs: int, couriers: int, candidates_per_job: int) -> Problem:
-    """Return a round with one job per courier that minimises pickup times and favours long waits."""
+    """Generate a ride round with one job per courier, weighted towards short pickups and long-waiting jobs."""
     rng = np.random.default_rng(seed)
     return Problem(
         jobs=_build_jobs(
@@ -61,10 +61,10 @@ def generate_ride_round(seed: int, jobs: int, couriers: int, candidates_per_job:
 
 
 def generate_delivery_round(seed: int, orders: int, couriers: int, budget_s: float) -> Problem:
-    """Return a dinner peak: two orders per courier and about four per restaurant, ready within twenty minutes."""
+    """Generate a dinner-peak round with about four orders per restaurant, all ready within twenty minutes."""
     rng = np.random.default_rng(seed)
     restaurants = _draw_points(rng, max(orders // 4, 1), QUARTER_SPREAD)
-    # A Zipf distribution: popularity falls with the restaurant's rank.
+    # Restaurant popularity follows a Zipf distribution.
     popularity = np.arange(1, restaurants[0].size + 1) ** -0.7
     restaurant = rng.choice(restaurants[0].size, orders, p=popularity / popularity.sum())
     pickup = restaurants[0][restaurant], restaurants[1][restaurant]

@@ -25,12 +25,12 @@ from services.runtime.nats import NatsError
 
 # The output of --json.
 Result = dict[str, Any]
-# A table as text. The first row is the header.
+# A table of strings. The first row is the header.
 Cells = list[list[str]]
 
 
 class Peer(NamedTuple):
-    """One figure, measured for this project and for other software in the same run."""
+    """A metric measured for both gig-dispatch and another tool in the same run."""
 
     peer: str
     figure: str
@@ -39,7 +39,7 @@ class Peer(NamedTuple):
 
 
 def build_plain_tables(result: Result) -> list[Cells]:
-    """Return one table with a result's scalar figures by their JSON keys, and a table for each list of records."""
+    """Build a table of a result's scalar values, labelled by JSON key, plus one table per list of records."""
     figures = [["figure", "value"]]
     record_tables = []
     for key, value in _flatten(result):
@@ -63,16 +63,16 @@ def _flatten(values: dict[str, Any], prefix: str = "") -> Iterator[tuple[str, An
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Benchmark:
-    """One command of `gig bench`.
+    """The definition of a `gig bench` subcommand.
 
     Attributes:
-        run: Measures. Its parameters are the command's options, and its docstring is the help. It raises RuntimeError
-            with a message if it cannot measure.
-        short: The arguments with which `gig bench all` runs it. DIR stands for the folder of ``--instances``.
-        tables: Returns the output for people.
-        problems: Returns what is wrong in a result, such as lost jobs. Any problem gives exit code 1.
-        peers: Returns the comparisons with other software in a result.
-        missing: Returns why this machine cannot run it, or None.
+        run: Runs the benchmark. Its parameters become the command's options, and its docstring becomes the help text.
+            It raises RuntimeError if the measurement fails.
+        short: The arguments that `gig bench all` passes. DIR is a placeholder for the ``--instances`` directory.
+        tables: Formats a result as human-readable tables.
+        problems: Lists the problems in a result, such as lost jobs. If there are any, the command exits with code 1.
+        peers: Extracts the comparisons with other tools from a result.
+        missing: Describes a missing prerequisite, or returns None if this machine can run the benchmark.
     """
 
     run: Callable[..., Result | Coroutine[Any, Any, Result]]
@@ -84,7 +84,7 @@ class Benchmark:
 
 
 def build_command(benchmark: Benchmark) -> Callable[..., None]:
-    """Return a function for Typer that runs the benchmark, prints its result and sets the exit code."""
+    """Build a Typer command that runs the benchmark, prints its result and sets the exit code."""
 
     def command(as_json: bool, **arguments: Any) -> None:
         result = _measure(benchmark, arguments) | {"machine": describe_machine()}
@@ -96,7 +96,7 @@ def build_command(benchmark: Benchmark) -> Callable[..., None]:
         if problems := benchmark.problems(result):
             fail("; ".join(problems), FAILED)
 
-    # Typer reads the options from the signature: those of ``run``, and --json.
+    # Typer derives the options from the signature, so expose the parameters of ``run`` plus --json.
     parameters = [
         *inspect.signature(benchmark.run, eval_str=True).parameters.values(),
         inspect.Parameter("as_json", inspect.Parameter.KEYWORD_ONLY, default=False, annotation=options.Json),
@@ -112,19 +112,19 @@ def _measure(benchmark: Benchmark, arguments: dict[str, Any]) -> Result:
         with exit_on_trace_error():
             result = benchmark.run(**arguments)
             return result if isinstance(result, dict) else asyncio.run(result)
-    except typer.Exit:  # also a RuntimeError
+    except typer.Exit:  # a subclass of RuntimeError
         raise
     except RuntimeError as error:
         fail(str(error), FAILED)
 
 
 def print_progress(text: str) -> None:
-    """Print the present step on standard error."""
+    """Print a progress message to standard error."""
     typer.secho(text, err=True, dim=True)
 
 
 def print_tables(tables: list[Cells]) -> None:
-    """Print each table that has rows."""
+    """Print the tables, skipping any that are empty."""
     for header, *rows in tables:
         table = Table(*header, box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0))
         for row in rows:
@@ -134,7 +134,7 @@ def print_tables(tables: list[Cells]) -> None:
 
 
 def describe_losses(result: Result) -> list[str]:
-    """Return a sentence for each of ``lost``, ``doubled`` and ``violations`` that a result has."""
+    """Describe any lost jobs, duplicates and event log violations in a result."""
     texts = {
         "lost": "{lost} acknowledged jobs were lost",
         "doubled": "{doubled} jobs or offers were doubled",
@@ -144,7 +144,7 @@ def describe_losses(result: Result) -> list[str]:
 
 
 def missing_for_server() -> str | None:
-    """Return what to install if PostgreSQL is missing, else None."""
+    """Return installation advice if PostgreSQL is missing, otherwise None."""
     try:
         find_programs(None, None, SystemUser.choose().popen_kwargs)
     except ProgramsMissing as error:
@@ -153,7 +153,7 @@ def missing_for_server() -> str | None:
 
 
 def missing_for_cluster() -> str | None:
-    """Return what to install if NATS or PostgreSQL is missing, else None."""
+    """Return installation advice if NATS or PostgreSQL is missing, otherwise None."""
     try:
         find_nats_server()
     except NatsError as error:

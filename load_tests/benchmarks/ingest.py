@@ -64,7 +64,7 @@ async def run(
 
 
 async def _measure_rate(connect: Any, wallet: Wallet, stream: Any, size: int, seconds: float) -> float:
-    """Return the positions per second of all streams together."""
+    """Return the combined throughput of all streams, in positions per second."""
     began = time.perf_counter()
     streams = []
     for index in range(STREAMS):
@@ -77,7 +77,7 @@ async def _measure_rate(connect: Any, wallet: Wallet, stream: Any, size: int, se
 
 
 async def _count_stream(call: Any, _courier_id: str, size: int, until: float) -> int:
-    """Return the number of positions that the plain handler counted."""
+    """Stream positions to the baseline handler and return how many it counted."""
     await _send(call, size, until, 0)
     await call.done_writing()
     response = await call.read()
@@ -85,7 +85,7 @@ async def _count_stream(call: Any, _courier_id: str, size: int, until: float) ->
 
 
 async def _index_stream(call: Any, courier_id: str, size: int, until: float) -> int:
-    """Return the number of acknowledged positions, which are in the live index."""
+    """Stream positions to the server's live index and return how many were acknowledged."""
     await call.write(courier_pb.ConnectRequest(hello=courier_pb.Hello(courier_id=courier_id)))
     welcome = (await call.read()).welcome
 
@@ -109,7 +109,7 @@ async def _index_stream(call: Any, courier_id: str, size: int, until: float) -> 
 
 
 async def _read_acks(call: Any) -> tuple[int, int]:
-    """Return the last acknowledged number, and the number of refusals."""
+    """Read the stream to its end. Return the highest acknowledged message number and the number of rejections."""
     acknowledged = 0
     refusals = 0
     while (response := await call.read()) is not grpc.aio.EOF:
@@ -120,8 +120,8 @@ async def _read_acks(call: Any) -> tuple[int, int]:
 
 
 async def _send(call: Any, size: int, until: float, number: int) -> int:
-    """Send batches of ``size`` positions until the time ``until``, and return the last message number."""
-    # A line to the north-east from 40.75, -73.98, where the courier went online.
+    """Send batches of ``size`` positions until the deadline ``until``, and return the last message number."""
+    # The track heads north-east from (40.75, -73.98), where the courier went online.
     track = 40.75 + 0.0001 * np.arange(size)
     batch = courier_pb.LocationBatch(latitudes=track, longitudes=track - 114.73, offsets_ms=range(size))
     request = courier_pb.ConnectRequest(locations=batch)

@@ -51,27 +51,27 @@ from services.runtime.process import rare_collections
 from services.runtime.process_pool import ProcessPool
 
 DEFAULT_POLICY = "delivery"
-# An optional file next to the instances: columns alg, inst, undeliv_pct, ctd_mean, rtp_mean, cost_per_order.
+# An optional file next to the instances, with columns alg, inst, undeliv_pct, ctd_mean, rtp_mean and cost_per_order.
 PEERS = "peers.csv"
-# The indicators that are compared, with their columns in PEERS.
+# Maps each metric being compared to its column in PEERS.
 COLUMNS = {
     "undelivered_pct": "undeliv_pct",
     "click_to_door_min": "ctd_mean",
     "ready_to_pickup_min": "rtp_mean",
     "pay_per_order": "cost_per_order",
 }
-# Indicators that published solvers lack.
+# Metrics that are not available for the published solvers.
 OWN_COLUMNS = ("late_pct", "courier_min_per_order", "round_ms_max")
-# The files by which a folder is recognised as an instance of MDRP, Ele.me or Rappi.
+# The files that identify a directory as an MDRP, Ele.me or Rappi instance.
 MDRP_ORDERS = "orders.txt"
 JUDGED_FORMATS = {trace_format.files[0]: trace_format.name for trace_format in (ElemeFormat(), RappiFormat())}
 
-# The results of published solvers on one day, by solver.
+# The published results for one day, keyed by solver.
 Peers = dict[str, dict[str, float]]
 
 
 def _find_instances(path: Path) -> list[Path]:
-    """Return the instances at a path: the folder itself, or the folders in it."""
+    """Return ``path`` itself if it is an instance, otherwise the instances in its subdirectories."""
     names = (MDRP_ORDERS, *JUDGED_FORMATS)
     if any((path / name).is_file() for name in names):
         return [path]
@@ -113,7 +113,7 @@ def run(
         indices = draw_for_names([path.name for path in instances], seed).argsort()[:sample]
         instances = [instances[index] for index in sorted(indices.tolist())]
 
-    # Replaying all days can take hours, so load everything first: a wrong name or file then fails at once.
+    # Replaying every day can take hours, so load everything first to fail fast on an invalid name or file.
     policy_by_name = {name: policies.load(name) for name in names}
     days = [_read_day(path) for path in instances]
     rows: list[dict[str, Any]] = [
@@ -137,7 +137,7 @@ def run(
 
 
 def _list_invalid_solutions(result: Result) -> list[str]:
-    """Return the first broken rule of each invalid solution."""
+    """Describe the first violation in each invalid solution."""
     return [
         f"invalid solution of {row['instance']} under {name}: {day['violations'][0]}"
         for row in result["instances"]
@@ -147,7 +147,7 @@ def _list_invalid_solutions(result: Result) -> list[str]:
 
 
 def _build_tables(result: Result) -> list[Cells]:
-    """Return the indicators of each day and policy or solver with their means, and a sentence for each comparison."""
+    """Build tables of daily and mean metrics for each policy and solver, followed by a summary of each comparison."""
     comparisons = [
         [f"{name} is more than 1 % worse than {solver} on {pluralise(count, 'day')}."]
         for name, by_solver in result["days_worse_than"].items()
@@ -164,7 +164,7 @@ def _build_tables(result: Result) -> list[Cells]:
 
 
 def _build_rows(result: Result, keys: Sequence[str]) -> Cells:
-    """Return a row for each day and for the means, of each policy or solver that has these indicators."""
+    """Build the daily and mean rows for each policy or solver that reports the metrics in ``keys``."""
     days = [(row["instance"], row["policies"] | row["peers"]) for row in result["instances"]]
     days.append(("mean", result["means"]))
 
@@ -178,7 +178,7 @@ def _build_rows(result: Result, keys: Sequence[str]) -> Cells:
 
 
 def _read_day(path: Path) -> Instance | Trace:
-    """Read an instance of MDRP, or the trace of a day of Ele.me or Rappi. Raises TraceError."""
+    """Read an MDRP instance, or an Ele.me or Rappi day as a trace. Raises TraceError."""
     for file, format_name in JUDGED_FORMATS.items():
         if (path / file).is_file():
             trace = read_trace(path, format_name=format_name)
@@ -198,7 +198,7 @@ def _get_name_and_orders(day: Instance | Trace) -> tuple[str, int]:
 
 
 def _replay(day: Instance | Trace, policy_bytes: bytes, peers: Peers) -> dict[str, Any]:
-    """Replay a day and check its solution. Return its indicators, and the seconds that all of this took."""
+    """Replay a day and validate the solution. Return its metrics and the total elapsed time in seconds."""
     began = time.perf_counter()
     policy = policy_pb.Policy.FromString(policy_bytes)
 
@@ -215,7 +215,7 @@ def _replay(day: Instance | Trace, policy_bytes: bytes, peers: Peers) -> dict[st
 
 
 def _build_indicators(summary: dict[str, Any], broken_rules: list[str]) -> dict[str, Any]:
-    """Return what every kind of instance reports."""
+    """Return the metrics common to all instance formats."""
     return {
         "feasible": not broken_rules,
         "violations": broken_rules,
@@ -230,7 +230,7 @@ def _build_indicators(summary: dict[str, Any], broken_rules: list[str]) -> dict[
 
 
 def _evaluate_mdrp_day(day: Day, peers: Peers, folder: str) -> dict[str, Any]:
-    """Return the indicators of a day, and their comparisons with the ``peers`` of this day and with its optimum."""
+    """Compute an MDRP day's metrics, and compare them with ``peers`` and with the optimum if one is known."""
     times = compute_order_times(day.deliveries)
     orders = len(day.instance.orders)
     delivered = {solver: round(orders * (1 - peer["undelivered_pct"] / 100)) for solver, peer in peers.items()}
@@ -241,7 +241,7 @@ def _evaluate_mdrp_day(day: Day, peers: Peers, folder: str) -> dict[str, Any]:
 
     result["worse_than"] = {}
     for solver, peer in peers.items():
-        # Undelivered orders are compared by their number, because the shares are rounded.
+        # Compare undelivered orders by count, because the percentages are rounded.
         ours = result | result["over_as_many_as"][solver] | {"undelivered_pct": orders - len(times)}
         theirs = peer | {"undelivered_pct": orders - delivered[solver]}
         result["worse_than"][solver] = find_worse_columns(ours, theirs)
@@ -252,13 +252,13 @@ def _evaluate_mdrp_day(day: Day, peers: Peers, folder: str) -> dict[str, Any]:
 
 
 def _count_worse_days(days: Sequence[dict[str, list[str]]]) -> dict[str, int]:
-    """Return the number of days with a worse column, by solver. ``days``: the ``worse_than`` of each day."""
+    """Count the days on which a policy did worse than each solver, given each day's ``worse_than`` entry."""
     solvers = sorted({solver for day in days for solver in day})
     return {solver: sum(1 for day in days if day.get(solver)) for solver in solvers}
 
 
 def _read_peers(path: Path, policy_names: Sequence[str]) -> dict[str, Peers]:
-    """Return the results of published solvers by instance and solver. No solver may have the name of a policy."""
+    """Read the published results, keyed by instance and solver. Solver names must not clash with policy names."""
     if not path.exists():
         return {}
 
@@ -280,7 +280,7 @@ def _read_peers(path: Path, policy_names: Sequence[str]) -> dict[str, Peers]:
 
 
 def _compute_means(rows: Sequence[dict[str, Any]], names: Sequence[str]) -> dict[str, dict[str, float | None]]:
-    """Return means over the instances, for our policies and for solvers that have a result for every instance."""
+    """Average the metrics across instances, for our policies and for solvers with a result for every instance."""
     results_by_name = {name: [row["policies"][name] for row in rows] for name in names}
     for solver in {solver for row in rows for solver in row["peers"]}:
         if all(solver in row["peers"] for row in rows):

@@ -25,7 +25,7 @@ from matching.solve.assignment import Assignment
 from matching.solve.round import solve
 
 SEED = 1
-# A dense matrix with more pairs takes minutes and too much memory.
+# Above this many pairs, the dense solver takes minutes and uses too much memory.
 MAX_DENSE_PAIRS = 60_000_000
 GROWTH_JOBS = (1_000, 2_000, 5_000, 10_000, 20_000)
 
@@ -98,9 +98,9 @@ def _measure_round(jobs: int, couriers: int, candidates_per_job: int, repeat: in
 
 
 def _measure_growth(couriers_per_job: float, candidates_per_job: int, repeat: int) -> dict[str, Any]:
-    """Return the time of larger and larger rounds.
+    """Time rounds of increasing size.
 
-    ``exponent``: slope of log time over log jobs; 1 is linear.
+    The ``exponent`` in the result is the log-log slope of time against job count, so 1 means linear scaling.
     """
     rows = []
     for jobs in GROWTH_JOBS:
@@ -127,9 +127,9 @@ def _measure_growth(couriers_per_job: float, candidates_per_job: int, repeat: in
 
 
 def solve_scipy_sparse(job: Ints, courier: Ints, cost: Ints, unmatched: Ints, couriers: int) -> int:
-    """Solve with one additional courier per job, whose cost is that of leaving the job unmatched."""
+    """Return the optimal cost from SciPy's sparse solver. A dummy courier per job represents leaving it unmatched."""
     jobs = unmatched.size
-    # Make all weights positive, because SciPy takes a weight of 0 for a missing edge.
+    # Make all weights positive, because SciPy treats a zero weight as a missing edge.
     offset = 1 - min(int(cost.min(initial=0)), 0)
     rows = np.concatenate([job, np.arange(jobs)])
     columns = np.concatenate([courier, couriers + np.arange(jobs)])
@@ -140,7 +140,7 @@ def solve_scipy_sparse(job: Ints, courier: Ints, cost: Ints, unmatched: Ints, co
 
 
 def solve_scipy_dense(job: Ints, courier: Ints, cost: Ints, unmatched: Ints, couriers: int) -> int:
-    """Solve a dense matrix, in which couriers who are not candidates cost as much as leaving the job unmatched."""
+    """Return the optimal cost from SciPy's dense solver. Non-candidates cost as much as leaving the job unmatched."""
     matrix = np.repeat(unmatched[:, None], max(couriers, unmatched.size), axis=1).astype(np.float64)
     matrix[job, courier] = np.minimum(cost, unmatched[job])
     row, column = linear_sum_assignment(matrix)
@@ -148,7 +148,7 @@ def solve_scipy_dense(job: Ints, courier: Ints, cost: Ints, unmatched: Ints, cou
 
 
 def solve_ortools(job: Ints, courier: Ints, cost: Ints, unmatched: Ints, couriers: int) -> int:
-    """Solve the whole graph as one minimum-cost flow."""
+    """Return the optimal cost from OR-Tools, solving the whole graph as a single minimum-cost flow problem."""
     # The nodes are the jobs, then the couriers, then the sink. An unmatched job flows straight to the sink.
     jobs = unmatched.size
     sink = unmatched.size + couriers

@@ -78,7 +78,7 @@ async def run(
 async def _place_over_http(
     session: aiohttp.ClientSession, request: job_service_pb.PlaceJobRequest, metadata: Metadata
 ) -> job_service_pb.PlaceJobResponse:
-    """Call PlaceJob over the Connect protocol, in protobuf's binary format."""
+    """Call PlaceJob over the Connect protocol, using binary protobuf encoding."""
     headers = {"Content-Type": "application/proto", **dict(metadata)}
     path = "/gig.v1.JobService/PlaceJob"
     async with session.post(path, data=request.SerializeToString(), headers=headers) as response:
@@ -89,7 +89,7 @@ async def _place_over_http(
 async def _measure_calls(
     method: Callable[..., Awaitable[Any]], wallet: Wallet, seconds: float, in_flight: int, request_id_prefix: str
 ) -> tuple[float, Floats]:
-    """Return (calls per second, latencies in seconds) of ``in_flight`` callers that wait for each response."""
+    """Run ``in_flight`` closed-loop callers, and return (requests per second, latencies in seconds)."""
     latencies: list[float] = []
     began = time.perf_counter() + WARM_UP_S
     until = began + seconds

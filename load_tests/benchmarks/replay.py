@@ -24,7 +24,7 @@ from load_tests.simulation.replay.trace_replay import replay_day
 from load_tests.traces.generated import generate_day
 from load_tests.traces.reading import Trace, read_trace
 
-# The batch window of the standard benchmark.
+# The default batch window.
 WINDOW_S = 30
 
 

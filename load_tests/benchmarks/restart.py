@@ -49,11 +49,11 @@ from services.worker.recovery.restoring import restore
 from services.worker.recovery.snapshots import Snapshots
 
 MARKET = "restart"
-# The couriers and demand of the market whose log is restored, and about how many events it writes in an hour.
+# The generated market's fleet size, hourly demand and approximate hourly event count.
 COURIERS = 400
 JOBS_AN_HOUR = 3_000.0
 EVENTS_AN_HOUR = 9_400.0
-# The longest tail of events after the last snapshot at a crash. More events arrive while the next snapshot is taken.
+# The worst-case number of events since the last snapshot, including those that arrive while the next is being taken.
 TAIL = round(2.4 * SNAPSHOT_EVERY)
 TICK_S = 0.001
 
@@ -98,7 +98,7 @@ async def run(
 
 
 def _generate_log(event_count: int, live_jobs: int) -> Iterator[events_pb.Event]:
-    """Yield about ``event_count`` events of a busy market, then jobs that wait for a courier."""
+    """Yield about ``event_count`` events from a busy market, then the events for ``live_jobs`` unassigned jobs."""
     busy = BusyMarket(couriers=COURIERS, jobs_an_hour=JOBS_AN_HOUR, hours=event_count / EVENTS_AN_HOUR)
     with progress_bar("Generating a busy market") as report:
         log = busy.run(report)
@@ -115,7 +115,7 @@ def _generate_log(event_count: int, live_jobs: int) -> Iterator[events_pb.Event]
 
 
 async def _store(folder: Path, log: list[events_pb.Event], tail: int) -> None:
-    """Store the log with a snapshot before its last ``tail`` events, as a crash leaves it."""
+    """Store the log as a crash would leave it, with ``tail`` events after the last snapshot."""
     postgres = EmbeddedPostgres(folder)
     postgres.start()
     try:
@@ -139,7 +139,7 @@ def _create_server(folder: Path, *flags: str) -> ServerProcess:
 
 
 async def _time_restart(folder: Path) -> tuple[float, float]:
-    """Start a server, and kill it again. Return the seconds until it has responded to PlaceJob, and to ListJobs."""
+    """Start a server, then kill it. Return the seconds from its launch to the PlaceJob and ListJobs responses."""
     server = _create_server(folder, "--snapshot-every", "1000000")
     began = time.perf_counter()
     await server.start()
@@ -157,7 +157,7 @@ async def _time_restart(folder: Path) -> tuple[float, float]:
 
 
 async def _time_fresh_start() -> float:
-    """Return the seconds until a server with default settings serves, on a new data directory."""
+    """Return the startup time in seconds for a server with default settings and a new data directory."""
     folder = make_scratch_directory()
     server = ServerProcess(data_dir=folder / "data", output=folder / "server.log")
     try:
@@ -170,7 +170,7 @@ async def _time_fresh_start() -> float:
 
 
 async def _measure_snapshot_lags(folder: Path, snapshots: int) -> dict[str, dict[str, float]]:
-    """Return the delays of an otherwise idle event loop: while taking snapshots, and for the same time without."""
+    """Measure lag on an otherwise idle event loop, first while taking snapshots and then for as long without them."""
     postgres = EmbeddedPostgres(folder)
     postgres.start()
     pool = await open_pool(postgres.dsn)
@@ -206,7 +206,7 @@ async def _take_snapshots(host: MarketHost, maker: Snapshots, snapshots: int) ->
 
 
 async def _sample_loop_lag(work: Coroutine[Any, Any, None]) -> tuple[Floats, float]:
-    """Return the delay of each wake-up of the event loop during the work, in milliseconds, and the work's seconds."""
+    """Sample event loop lag while ``work`` runs. Return the samples in milliseconds and the duration in seconds."""
     task = asyncio.create_task(work)
     lags_ms = []
     began = time.perf_counter()

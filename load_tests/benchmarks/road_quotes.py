@@ -34,12 +34,12 @@ from services.runtime.tasks import end_tasks
 from services.worker.host.routes import Routes
 
 NOW_US = 1_800_000_000 * SECOND
-# Seconds between two looks at the event loop.
+# The interval between event loop lag samples, in seconds.
 SAMPLE_INTERVAL_S = 0.001
 
 
 async def measure_quotes(table: RoadTable, profile: Profile, jobs: OpenJobs) -> Result:
-    """Quote the jobs, and return ``peak_mib`` and ``loop_blocked_ms_max``. Raises RuntimeError if OSRM prices none."""
+    """Quote the jobs and return ``peak_mib`` and ``loop_blocked_ms_max``. Raises RuntimeError if OSRM routes none."""
     tasks: list[asyncio.Task[None]] = []
     routers = Routers(lambda work: tasks.append(asyncio.create_task(work)), Histogram("router", "", registry=None))
     router = routers.get_or_start(RouterConfig(network=table.path, profiles=(profile,)))
@@ -54,7 +54,7 @@ async def measure_quotes(table: RoadTable, profile: Profile, jobs: OpenJobs) -> 
         )
 
         quotes = _build_quote_commands(jobs, profile)
-        await _quote(market, routes, quotes[0])  # the first one compiles the checks of the contract
+        await _quote(market, routes, quotes[0])  # warm-up: the first quote compiles the schema's validation rules
         tasks.append(asyncio.create_task(_watch_loop(stalls_s)))
         for command in quotes[1:]:
             await _quote(market, routes, command)
@@ -92,7 +92,7 @@ async def _quote(market: Market, routes: Routes, command: Command) -> None:
 
 
 async def _watch_loop(stalls_s: list[float]) -> None:
-    """Note how late the event loop runs a timer, until cancelled."""
+    """Append event loop lag samples to ``stalls_s`` until cancelled."""
     while True:
         due_s = time.perf_counter() + SAMPLE_INTERVAL_S
         await asyncio.sleep(SAMPLE_INTERVAL_S)
@@ -100,7 +100,7 @@ async def _watch_loop(stalls_s: list[float]) -> None:
 
 
 def _read_peak_mib(table: RoadTable, profile: Profile) -> int:
-    """Return the memory for serving a profile: the most that its osrm-routed has used, and its whole table."""
+    """Return the MiB needed to serve a profile: osrm-routed's peak resident memory plus the whole travel-time table."""
     routed = next(child for child in psutil.Process().children() if child.name() == "osrm-routed")
     status = Path(f"/proc/{routed.pid}/status").read_text("utf-8-sig")
     peak_kib = int(re.findall(r"VmHWM:\s*(\d+)", status)[0])

@@ -36,9 +36,9 @@ CANDIDATES = 20
 BUNDLE_ORDERS = 50
 BUNDLE_COURIERS = 25
 BUNDLE_BUDGET_S = 0.27
-# The streets of the generated city in each direction.
+# The number of streets in each direction in the generated city.
 GRID_STREETS = 12
-# The distance between two of them.
+# The spacing between adjacent streets.
 GRID_DEGREES = 0.001
 
 
@@ -73,7 +73,7 @@ def run(
 
 
 class City:
-    """Moves generated rounds onto the streets of one profile of a network. Raises RoadsError."""
+    """Maps generated rounds onto a road network for one routing profile. Raises RoadsError if it cannot be loaded."""
 
     def __init__(self, path: Path, profile: Profile) -> None:
         self.table = RoadTable(path)
@@ -85,7 +85,7 @@ class City:
         self._centres = cKDTree(on_sphere(*self._cells.centres.T))
 
     def move_round(self, problem: Problem) -> Problem:
-        """Return a round with its places in the city, and with couriers of the profile. It uses straight lines."""
+        """Move a round into the city and give its couriers the routing profile. It still uses straight-line travel."""
         jobs = problem.jobs
         latitude, longitude = self._move_points(jobs.latitude, jobs.longitude)
         to_latitude, to_longitude = self._move_points(jobs.to_latitude, jobs.to_longitude)
@@ -100,17 +100,17 @@ class City:
         return replace(problem, jobs=jobs, couriers=couriers)
 
     def on_roads(self, problem: Problem) -> Problem:
-        """Return a round that uses the table."""
+        """Return a copy of the round that uses the travel-time table."""
         return replace(problem, travel=OnRoads(TRAVEL, Roads(self.table)))
 
     def _move_points(self, latitude: Floats, longitude: Floats) -> Points:
-        """Move points to the middle of the map. Those that lie far from its streets move into the nearest cell."""
+        """Shift points to the middle of the map, then move any that are far from a street into the nearest cell."""
         centres = self._cells.centres
         points = np.stack([latitude, longitude], axis=1) - CENTRE + np.median(centres, axis=0)
 
         away_m, cell = self._centres.query(on_sphere(*points.T))
         reach_m = self._cells.reach_m[cell]
-        # Wrap the distance from the cell's centre into the cell's reach. The 1e-9 avoids a division by zero.
+        # Take the distance from the cell's centre modulo the cell's reach. The 1e-9 avoids division by zero.
         share = (away_m % reach_m + 1e-9) / (away_m + 1e-9)
         moved = centres[cell] + (points - centres[cell]) * share[:, None]
         return moved[:, 0], moved[:, 1]
@@ -134,9 +134,9 @@ def _measure_city(city: City, jobs: int, couriers: int, seeds: range) -> Result:
 
 
 def _time_rounds(name: str, city: City, problems: Sequence[Problem]) -> Result:
-    """Return the median processor times of rounds with the travel time table and with straight lines."""
+    """Return the median CPU time per round, with the travel-time table and with straight lines."""
     took_ms = []
-    for straight in (problems[0], *problems):  # the first one warms up
+    for straight in (problems[0], *problems):  # the first iteration is a warm-up
         for problem in (city.on_roads(straight), straight):
             began = time.process_time()
             solve(problem)
@@ -149,10 +149,10 @@ def _time_rounds(name: str, city: City, problems: Sequence[Problem]) -> Result:
 
 
 def _measure_accuracy(problem: Problem, url: str) -> Result:
-    """Compare a round with OSRM's times for all its pairs of a courier and a job.
+    """Compare a round against OSRM's exact times for every courier-job pair.
 
-    The error is the median difference between the table's time and OSRM's, over all candidate pairs. The loss is how
-    much longer the mean pickup takes than in the optimal assignment of the same jobs, both by OSRM's times.
+    The error is the median absolute difference between the table and OSRM over all candidate pairs. The loss is the
+    increase in mean pickup time over the optimal assignment of the same jobs, with both measured by OSRM.
     """
     starts = np.stack([problem.couriers.latitude, problem.couriers.longitude], axis=1)
     ends = np.stack([problem.jobs.latitude, problem.jobs.longitude], axis=1)
@@ -177,7 +177,7 @@ def _measure_accuracy(problem: Problem, url: str) -> Result:
 
 
 def _write_grid_extract(path: Path) -> Path:
-    """Write an extract with a grid of streets."""
+    """Write an OpenStreetMap extract containing a street grid."""
     ids = np.arange(GRID_STREETS**2).reshape(GRID_STREETS, -1) + 1
     lines = ['<osm version="0.6">']
     for (row, column), node in np.ndenumerate(ids):

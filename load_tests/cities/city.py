@@ -18,11 +18,11 @@ from load_tests.simulation.behaviour.orders import Request
 
 @dataclass(frozen=True, slots=True)
 class CityPoint:
-    """A point in degrees.
+    """A location in a city, with coordinates in degrees.
 
     Attributes:
-        key: The city's own number for it, such as a zone or a node.
-        label: Where it is, for people.
+        key: A city-specific identifier, such as a zone or node number.
+        label: A human-readable description of the location.
     """
 
     latitude: float
@@ -31,18 +31,18 @@ class CityPoint:
     label: str = ""
 
     def place(self) -> types_pb.Place:
-        """Return the point as a place of the contract."""
+        """Convert the point to a protobuf Place."""
         position = types_pb.Position(latitude=self.latitude, longitude=self.longitude)
         return types_pb.Place(position=position, label=self.label)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Demand:
-    """A request for a ride or a delivery. Times are market seconds since the start.
+    """A ride or delivery request. Times are in market seconds since the start of the simulation.
 
     Attributes:
-        ready_s: The earliest pickup.
-        doors: The stops of a delivery between pickup and drop-off. It unloads one parcel at each.
+        ready_s: The earliest pickup time.
+        doors: A delivery's intermediate stops. One parcel is unloaded at each.
     """
 
     at_s: float
@@ -56,33 +56,33 @@ class Demand:
 
 @dataclass(frozen=True, slots=True)
 class Leg:
-    """Length and travel time of a trip between two points."""
+    """The distance and travel time between two points."""
 
     metres: float
     seconds: float
 
 
 class Traffic(Protocol):
-    """The places between which couriers drive, and the travel times."""
+    """A model of the locations that couriers drive between and the travel times between them."""
 
     def nearest(self, latitude: float, longitude: float) -> CityPoint:
-        """Return the point of the city that is nearest to these coordinates."""
+        """Return the city point nearest to these coordinates."""
         ...
 
     def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
-        """Return the actual distance and travel time at a time of day."""
+        """Return the actual distance and travel time between two points at time ``at_s``."""
         ...
 
 
 class City(Traffic, Protocol):
-    """Traffic, plus what a market needs: demand, zones, a policy, a time zone and couriers' starting points.
+    """A traffic model together with a market's demand, zones, policy, time zone and courier starting points.
 
-    Its methods draw random numbers only from the generator that they receive.
+    Methods must draw random numbers only from the generator passed to them.
 
     Attributes:
-        source: One sentence that says which parts are real data.
-        policy: The preset for this city.
-        time_zone: Its IANA name; empty if it has none.
+        source: A sentence stating which parts are based on real data.
+        policy: The name of the city's policy preset.
+        time_zone: An IANA time zone name, or an empty string if the city has none.
     """
 
     name: str
@@ -92,7 +92,7 @@ class City(Traffic, Protocol):
     time_zone: str
 
     def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
-        """Yield the requests in order of time."""
+        """Yield requests in chronological order."""
         ...
 
     def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
@@ -101,7 +101,7 @@ class City(Traffic, Protocol):
 
 
 def draw_requests(city: City, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Request]:
-    """Yield a city's demand as the requests of a day that begins at time 0."""
+    """Yield a city's demand as simulation requests, for a day that starts at time 0."""
     for number, demand in enumerate(city.demands(rng, jobs_per_minute)):
         yield Request(
             number=number,
@@ -121,7 +121,7 @@ def draw_requests(city: City, rng: np.random.Generator, jobs_per_minute: float) 
 DELIVERY_SHARE = 0.3
 RIDERS = 2_000
 RESTAURANTS = 120
-# Meals are ready this many seconds after the order (uniform).
+# Meal preparation time in seconds, drawn uniformly from this range.
 KITCHEN_S = (420.0, 1_200.0)
 # Share of deliveries that have a second drop-off.
 SECOND_DROPOFF_SHARE = 0.15
@@ -136,14 +136,14 @@ def draw_poisson_demands(
     draw_dropoff: Callable[[np.random.Generator, int], CityPoint],
     kitchens: list[CityPoint],
 ) -> Iterator[Demand]:
-    """Yield requests without end.
+    """Yield an endless stream of requests with Poisson arrivals.
 
     Args:
-        rng: The source of all random numbers.
-        jobs_per_minute: The mean rate of requests.
-        draw_ride: Draws a pickup and a drop-off.
-        draw_dropoff: Draws the drop-off for the kitchen with this index.
-        kitchens: The pickups of deliveries.
+        rng: The random number generator.
+        jobs_per_minute: The mean request rate.
+        draw_ride: Draws a ride's pickup and drop-off.
+        draw_dropoff: Draws a delivery's drop-off, given the kitchen's index.
+        kitchens: The pickup points for deliveries.
     """
     # Extra stops use a separate random generator, so that they do not change the rest of the demand.
     stops_rng = rng.spawn(1)[0]
@@ -183,18 +183,18 @@ def draw_poisson_demands(
 
 # --- A generated city
 
-# Pairs of latitude and longitude in degrees. A spread is a standard deviation.
+# (latitude, longitude) pairs in degrees. Spreads are standard deviations.
 CENTRE = (50.0, 8.0)
 HALF_SIDE = (0.06, 0.09)
 SPREAD = (0.018, 0.028)
-# Length of the centre's sides, as a share of the city's.
+# The side length of the city centre, as a fraction of the city's.
 INNER = 0.3
 MEAL_SPREAD = (0.007, 0.011)
 TRAVEL = StraightLine(circuity=1.3, speeds_mps=(5.5,))
 
 
 class GeneratedCity:
-    """A city drawn from a random generator, with a centre and outskirts. ``centre``: its latitude and longitude."""
+    """A randomly generated city with a centre and outskirts. ``centre`` is its (latitude, longitude)."""
 
     name = "Generated city"
     source = "All data is random; run `make setup` to install the data of Manhattan"
@@ -218,7 +218,7 @@ class GeneratedCity:
         self._kitchens = [self._draw_point(rng, self._centre, SPREAD) for _ in range(RESTAURANTS)]
 
     def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
-        """Yield the requests in order of time."""
+        """Yield requests in chronological order."""
         return draw_poisson_demands(rng, jobs_per_minute, self._draw_ride, self._draw_dropoff, self._kitchens)
 
     def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
@@ -226,11 +226,11 @@ class GeneratedCity:
         return [self._draw_point(rng, self._centre, SPREAD) for _ in range(couriers)]
 
     def nearest(self, latitude: float, longitude: float) -> CityPoint:
-        """Return the point of the city that is nearest to these coordinates."""
+        """Return a point at exactly these coordinates, since this city has no fixed set of points."""
         return CityPoint(latitude, longitude, 0)
 
     def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
-        """Return the distance and the travel time between two points."""
+        """Return the distance and travel time between two points."""
         return Leg(*TRAVEL.leg(start.latitude, start.longitude, end.latitude, end.longitude, at_s))
 
     def _draw_ride(self, rng: np.random.Generator) -> tuple[CityPoint, CityPoint]:
@@ -243,7 +243,7 @@ class GeneratedCity:
     def _draw_point(
         self, rng: np.random.Generator, centre: tuple[float, float], spread: tuple[float, float]
     ) -> CityPoint:
-        """Draw a point from a normal distribution around the centre, limited to the city."""
+        """Draw a point from a normal distribution around ``centre``, clipped to the city limits."""
         max_offset = 0.999 * np.array(HALF_SIDE)
         city_centre = np.array(self._centre)
         lat, lng = np.clip(rng.normal(centre, spread), city_centre - max_offset, city_centre + max_offset)

@@ -25,17 +25,17 @@ from load_tests.traces.manhattan_data import UTM_18N_KM
 
 # Angle between Manhattan's avenues and north.
 GRID_ANGLE = np.radians(28.9)
-# A Friday (Monday is 0) from 18:00, counted in quarter hours since midnight.
+# The simulation starts on a Friday (Monday is 0) at 18:00, expressed in quarter hours since midnight.
 WEEKDAY = 4
 START_QUARTER = 72
-# The number of random points in each zone. Trips begin and end at these points.
+# The number of random points per zone. Trips start and end at these points.
 POINTS_PER_ZONE = 400
-# The longest distance of a delivery.
+# Deliveries go to zones within this distance of the restaurant's zone.
 MEAL_REACH_KM = 3.0
 
 
 class Manhattan:
-    """Rides from the taxi counts, and deliveries from generated restaurants."""
+    """A city with rides sampled from taxi trip counts, and deliveries from generated restaurants."""
 
     name = "Manhattan"
     source = "Rides follow New York's taxi counts and speeds of 2018; deliveries are generated"
@@ -72,14 +72,14 @@ class Manhattan:
         self._kitchens = [self._draw_ride(rng)[0] for _ in range(RESTAURANTS)]
 
     def _load_trips(self, folder: Path) -> None:
-        """Load the pairs of zones, shape (n, 2), and their cumulative share of trips in the hour after the start."""
+        """Load the zone pairs, shape (n, 2), and their cumulative share of the first hour's trips."""
         rows = _read_csv(folder / "trips.csv")
         in_hour = (rows["t_15min"] >= START_QUARTER) & (rows["t_15min"] < START_QUARTER + 4)
         self._pairs, trips, _ = _sum_by_pair(rows[in_hour & (rows["dow"] == WEEKDAY)], "n_trips")
         self._shares = np.cumsum(trips / trips.sum())
 
     def _load_speeds(self, folder: Path) -> None:
-        """Load speeds in km/s, shape (zones, zones), for the hour after the start."""
+        """Load the first hour's speeds in km/s, shape (zones, zones)."""
         rows = _read_csv(folder / "speeds.csv")
         in_hour = (rows["min"] >= START_QUARTER * 15) & (rows["min"] < (START_QUARTER + 4) * 15)
         pairs, sums, counts = _sum_by_pair(rows[in_hour], "speed_mean")
@@ -91,15 +91,15 @@ class Manhattan:
         self._speed[pickups, dropoffs] = means
 
     def demands(self, rng: np.random.Generator, jobs_per_minute: float) -> Iterator[Demand]:
-        """Yield the requests in order of time."""
+        """Yield requests in chronological order."""
         return draw_poisson_demands(rng, jobs_per_minute, self._draw_ride, self._draw_dropoff, self._kitchens)
 
     def homes(self, rng: np.random.Generator, couriers: int) -> list[CityPoint]:
-        """Return points where trips end, because that is where vehicles are."""
+        """Draw couriers' starting points from ride drop-offs, since that is where free vehicles are."""
         return [self._draw_ride(rng)[1] for _ in range(couriers)]
 
     def nearest(self, latitude: float, longitude: float) -> CityPoint:
-        """Return the point of the city that is nearest to these coordinates."""
+        """Return the city point nearest to these coordinates."""
         points, tree = self._all_points
         return points[int(tree.query((latitude, longitude))[1])]
 
@@ -109,7 +109,7 @@ class Manhattan:
         return points, cKDTree([(point.latitude, point.longitude) for point in points])
 
     def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:  # noqa: ARG002 - one hour's speeds
-        """Return the distance along the street grid, at the mean speed between the two zones."""
+        """Return the distance along the street grid, and the travel time at the mean speed between the two zones."""
         offset_km = self._grid[start.latitude, start.longitude] - self._grid[end.latitude, end.longitude]
         km = float(np.abs(offset_km).sum())
         km_per_s = self._speed[self._row_by_zone[start.key], self._row_by_zone[end.key]]
@@ -140,21 +140,21 @@ class Manhattan:
 
 
 def _read_csv(path: Path) -> np.ndarray:
-    """Return a table of numbers as a structured array, with the names of its header."""
+    """Read a numeric CSV file into a structured array, taking the field names from its header."""
     with path.open(encoding="utf-8-sig") as file:
         names = file.readline().strip().split(",")
         return np.loadtxt(file, delimiter=",", dtype=[(name, float) for name in names])
 
 
 def _sum_by_pair(rows: np.ndarray, column: str) -> tuple[np.ndarray, np.ndarray, np.ndarray]:
-    """Return the sorted pairs of pickup and drop-off zone, shape (n, 2), with the sum and the number of their rows."""
+    """Group rows by (pickup, drop-off) zone. Return the sorted pairs, shape (n, 2), ``column`` sums and row counts."""
     zones = np.column_stack((rows["puzone"], rows["dozone"])).astype(int)
     pairs, pair_of_row, counts = np.unique(zones, axis=0, return_inverse=True, return_counts=True)
     return pairs, np.bincount(pair_of_row, rows[column]), counts
 
 
 def _draw_points_inside(outline: Any, count: int, rng: np.random.Generator) -> Floats:
-    """Draw uniform points in a polygon, shape (count, 2), by rejection from its bounding box."""
+    """Draw points uniformly from a polygon, shape (count, 2), by rejection sampling within its bounding box."""
     west, south, east, north = outline.bounds
     points: list[Floats] = []
     while sum(map(len, points)) < count:
@@ -164,14 +164,14 @@ def _draw_points_inside(outline: Any, count: int, rng: np.random.Generator) -> F
 
 
 def _to_grid(points: Floats) -> Floats:
-    """Return coordinates along avenues and streets, kilometres, shape (n, 2)."""
+    """Rotate coordinates in kilometres, shape (n, 2), to align with the street grid."""
     sine = np.sin(GRID_ANGLE)
     cosine = np.cos(GRID_ANGLE)
     return np.asarray(points @ np.array([[cosine, sine], [-sine, cosine]]))
 
 
 def _get_district(latitude: float) -> str:
-    """Return the part of Manhattan; the borders are 14th and 59th Street."""
+    """Return the district at a latitude. The boundaries are 14th Street and 59th Street."""
     if latitude < 40.737:
         return "downtown"
     if latitude < 40.768:
@@ -180,7 +180,7 @@ def _get_district(latitude: float) -> str:
 
 
 def _to_geojson(names: list[str], polygons: list[Any]) -> str:
-    """Return the zones as GeoJSON, slightly larger, so that no point lies between two of them."""
+    """Serialise the zones as GeoJSON, buffering each one slightly so that there are no gaps between them."""
     features = [
         {
             "type": "Feature",

@@ -86,7 +86,7 @@ from services.cli.failures import FAILED, fail
 from services.cli.output import print_table
 from services.runtime.progress import progress_bar
 
-# The values of each quantity in QUANTITIES, by its name.
+# The values of each quantity in QUANTITIES, keyed by name.
 Quantities = dict[str, Floats]
 Published = Annotated[
     list[str] | None,
@@ -116,7 +116,7 @@ SCORING_NOTE = (
     " Completed trips, waits, fares and pay are predictions, as are the trip times shown. A replay predicts their"
     " distributions, not the wait of a single trip."
 )
-# The leg factor is fitted to about this many requests, by replaying them this many times.
+# The approximate number of requests and the maximum number of iterations used to fit the leg factor.
 LEG_REQUESTS = 1500
 LEG_REPLAYS = 3
 
@@ -178,7 +178,7 @@ def calibrate(
             behaviour=behaviour_model,
             seeds=tuple(range(1, seeds + 1)),
             roads=network,
-            window=WHOLE_LOG,  # Recorded and published hours are those of whole shifts.
+            window=WHOLE_LOG,  # Recorded and published hours cover whole shifts.
         )
         check_experiment(experiment, trace)
 
@@ -233,7 +233,7 @@ def calibrate(
 
 @dataclass(frozen=True, slots=True)
 class _Training:
-    """The training days, as one trace and by date, and the number of processes for their replays."""
+    """The training days, both as a single trace and split by date, and the number of processes to replay them with."""
 
     trace: Trace
     days: Mapping[date, Trace]
@@ -244,7 +244,7 @@ class _Training:
 def _fit_experiment(
     experiment: Experiment, policy: str, training: _Training, published: Mapping[str, float], out: Path
 ) -> tuple[Experiment, list[str]]:
-    """Write the fitted policy and behaviour. Return the experiment that these files describe, and notes on the fit."""
+    """Fit the policy and behaviour and write them to ``out``. Return an experiment using them, and notes on the fit."""
     days = list(training.days.values())
     recorded = extract_recorded_quantities(training.trace)
     wait = choose_wait(recorded)
@@ -273,9 +273,9 @@ def _fit_experiment(
 
 
 def _fit_legs(experiment: Experiment, training: _Training, wait: str) -> behaviours.Behaviour:
-    """Return the behaviour with a leg factor that reproduces the recorded waits on some of the training days.
+    """Return the behaviour with its leg factor fitted to the recorded waits on a sample of the training days.
 
-    Slower couriers are also busier, which lengthens waits further, so the fit is repeated.
+    The fit is iterative, because slower couriers are also busier, which lengthens waits further.
     """
     count = ceil(LEG_REQUESTS * len(training.days) / training.trace.requests.num_rows)
     dates = list(training.days)[:: max(len(training.days) // count, 1)][:count]
@@ -309,16 +309,16 @@ def _fit_legs(experiment: Experiment, training: _Training, wait: str) -> behavio
 def _replay_days(
     experiment: Experiment, days: Sequence[date], zone: ZoneInfo, out: Path, processes: int | None
 ) -> dict[str, tuple[Trace, Findings]]:
-    """Replay each day into a folder named by its date, and return the trace and the findings by date.
+    """Replay each day into a directory named after its date, and return the traces and findings keyed by date.
 
-    If ``days`` is empty, replay the whole trace, under the key WHOLE_TRACE.
+    If ``days`` is empty, the whole trace is replayed and returned under the key WHOLE_TRACE.
     """
     experiments = {str(day): prepare_day_experiment(experiment, day, zone, out / str(day)) for day in days}
     if not experiments:
         experiments = {WHOLE_TRACE: experiment}
 
     with open_workers(processes) as workers, progress_bar("Replaying") as report:
-        # Submit all days at once, to keep every worker busy. ``run_experiment`` then reuses the finished replays.
+        # Submit all days together to keep every worker busy. ``run_experiment`` then reuses the completed replays.
         workers.execute([run for daily in experiments.values() for run in plan_runs(daily, daily.trace.parent)], report)
         return {
             name: (read_trace(daily.trace), run_experiment(daily, daily.trace.parent, workers))
@@ -330,7 +330,7 @@ def _replay_days(
 
 
 def _describe_scope(result: Mapping[str, Any]) -> str:
-    """Return a sentence that says which days were fitted and which were replayed."""
+    """Describe how many days were used for fitting and how many for testing."""
     fitted = len(result["fitted_days"])
     unseen = len(result["unseen_days"])
     if unseen:
@@ -341,7 +341,7 @@ def _describe_scope(result: Mapping[str, Any]) -> str:
 
 
 def _build_sections(result: Mapping[str, Any]) -> list[Section]:
-    """Return the tables by day and of the whole fleet."""
+    """Build the day-by-day and whole-fleet tables."""
     value_columns = ("recorded", "published", "replayed")
     days = []
     for row in result["days"]:
@@ -415,8 +415,8 @@ def write_calibration(
     Args:
         trace: The whole trace.
         experiment: The experiment that was replayed.
-        quantities: The recorded values, and the replayed ones.
-        result: The result as --json prints it.
+        quantities: The recorded and replayed values, in that order.
+        result: The calibration result, as printed by --json.
         path: The file to write.
     """
     errors = result["errors"]

@@ -50,16 +50,16 @@ ERRORS = pa.schema(
         # replayed_mean / recorded_mean - 1.
         ("error", pa.float64()),
         *((f"{side}_p{round(q * 100)}", pa.float64()) for q in QUANTILES for side in ("recorded", "replayed")),
-        # Largest difference between the distribution functions (Kolmogorov-Smirnov), 0 to 1.
+        # The Kolmogorov-Smirnov statistic: the largest difference between the two CDFs, from 0 to 1.
         ("ks", pa.float64()),
-        # Mean distance between the distributions' quantiles (Wasserstein), in the unit.
+        # The Wasserstein distance: the mean distance between matching quantiles, in the quantity's unit.
         ("wasserstein", pa.float64()),
     ]
 )
 
 
 def extract_recorded_quantities(trace: Trace) -> dict[str, Floats]:
-    """Return the recorded values of completed requests by quantity; empty if the trace has none."""
+    """Return each quantity's recorded values for completed requests. Unrecorded quantities have empty arrays."""
     table = pl.DataFrame(select_completed(trace).requests)
     wait_start = pl.max_horizontal("request_time", "pickup_after")
     unit = get_minor_units_per_unit(trace.metadata.currency)
@@ -77,7 +77,7 @@ def extract_recorded_quantities(trace: Trace) -> dict[str, Floats]:
 
 
 def extract_replayed_quantities(jobs: pa.Table, currency: str) -> dict[str, Floats]:
-    """Return the waits, fares and pay of one or more replays. For trip times, use ``predict_trip_times``."""
+    """Return the waits, fares and pay from one or more replays. For trip times, use ``predict_trip_times``."""
     table = pl.DataFrame(pl.from_arrow(jobs)).filter(pl.col("state") == "completed")
     unit = get_minor_units_per_unit(currency)
     stay_s = (pl.col("pickup_time") - pl.col("arrive_time")).dt.total_microseconds() / 1e6
@@ -92,7 +92,7 @@ def extract_replayed_quantities(jobs: pa.Table, currency: str) -> dict[str, Floa
 
 
 def predict_trip_times(trace: Trace, training: Trace, roads: RoadTable | None) -> Floats:
-    """Return the seconds that a travel model fitted to ``training`` predicts for the trace's recorded trips."""
+    """Predict the duration in seconds of each recorded trip, using a travel model fitted to ``training``."""
     _, seconds = predict_trips(_select_timed_trips(trace), training, roads)
     return seconds
 
@@ -108,12 +108,12 @@ def _to_quantities(columns: pl.DataFrame) -> dict[str, Floats]:
 
 
 def choose_wait(recorded: Mapping[str, Floats]) -> str:
-    """Return the wait to fit and score: until the courier arrives if that is recorded, else until the pickup."""
+    """Choose which wait to fit and score: ARRIVAL if enough arrival times are recorded, otherwise WAIT."""
     return ARRIVAL if recorded[ARRIVAL].size >= MIN_SAMPLES else WAIT
 
 
 def build_errors_table(recorded: dict[str, Floats], replayed: dict[str, Floats]) -> pa.Table:
-    """Return one row for each quantity that has recorded and replayed values."""
+    """Build an ERRORS table with one row per quantity that has both recorded and replayed values."""
     rows: list[dict[str, Any]] = []
     for name, unit in QUANTITIES:
         replayed_values = replayed.get(name, np.empty(0))
@@ -145,7 +145,7 @@ def build_errors_table(recorded: dict[str, Floats], replayed: dict[str, Floats])
 
 # --- Fleet statistics
 
-# The meaning of each figure, by its name in --published.
+# Maps each name accepted by --published to its description.
 FIGURES = {
     "trips": "completed trips",
     "couriers": "couriers",
@@ -176,7 +176,7 @@ def parse_published_figures(texts: Sequence[str]) -> dict[str, float]:
 
 
 def build_fleet_rows(days: Sequence[Findings], seeds: int, published: Mapping[str, float]) -> list[dict[str, Any]]:
-    """Return each figure as a mean over days and seeds, with its published value and error; None if unknown."""
+    """Return each figure's mean across days and seeds, with its published value and error (None if unknown)."""
     couriers = pa.concat_tables(day.couriers for day in days)
     replays = seeds * len(days)
     jobs = pa.concat_tables(day.jobs for day in days).filter(pc.field("state") == "completed")
@@ -211,7 +211,7 @@ def build_fleet_rows(days: Sequence[Findings], seeds: int, published: Mapping[st
 
 
 def mark_copied(rows: Sequence[dict[str, Any]], trace: Trace) -> list[dict[str, Any]]:
-    """Flag the figures that follow from what a replay copies, and remove their errors."""
+    """Flag the figures that derive from inputs copied from the trace, and clear their errors."""
     copied = {"hours", "couriers", "utilisation"} if trace.has_recorded_shifts else set()
     return [row | ({"copied": True, "error": None} if row["figure"] in copied else {"copied": False}) for row in rows]
 
@@ -238,9 +238,9 @@ MEAN = "mean"
 def build_day_rows(
     days: Mapping[str, tuple[Trace, Findings]], seeds: int, published: Mapping[str, float], wait: str
 ) -> list[dict[str, Any]]:
-    """Return a row for each figure and day, and for the MEAN of several days. ``wait`` is from ``choose_wait``.
+    """Return one row per figure and day, plus MEAN rows if there are several days. ``wait`` is from ``choose_wait``.
 
-    The error is relative to the recorded value, or else to the published one. A figure with neither has no error.
+    The error is relative to the recorded value, falling back to the published one. It is None if both are missing.
     """
     recorded = {day: _compute_recorded_figures(trace, wait) for day, (trace, _) in days.items()}
     replayed = {day: _compute_replayed_figures(findings, seeds, wait) for day, (_, findings) in days.items()}

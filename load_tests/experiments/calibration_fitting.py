@@ -33,23 +33,23 @@ from load_tests.simulation.replay.travel import build_road_travel, build_travel_
 from load_tests.traces.columns import get_places, to_floats, to_utc_us
 from load_tests.traces.reading import Trace
 
-# A day with less than this share of the requests of a usual day holds stray records, such as those of wrong clocks.
+# Days with less than this share of a typical day's requests contain only stray records, such as from faulty clocks.
 STRAY_SHARE = 0.1
 
 
 def find_full_days(requests: Mapping[date, int]) -> list[date]:
     """Return the days with at least STRAY_SHARE of a typical day's requests, given each day's count."""
     counts = list(requests.values())
-    # Weight each day by its requests, so that many stray days hardly lower the mean.
+    # Weight each day by its request count, so that even a large number of stray days barely lowers the mean.
     typical_count = np.average(counts, weights=counts)
     return [day for day, count in requests.items() if count >= STRAY_SHARE * typical_count]
 
 
 def choose_unseen_days(days: Sequence[date], count: int) -> list[date]:
-    """Return ``count`` days to hold out of the fit, but at most half of all.
+    """Choose ``count`` days to hold out for testing, up to half of the total.
 
-    Split the days into equal blocks, and take one from each. Prefer the weekdays that were chosen least often, and then
-    the day nearest to the middle of the block.
+    The days are split into equal blocks and one is taken from each, preferring the weekday chosen least often so far,
+    then the day nearest the middle of the block.
     """
     count = min(count, len(days) // 2)
 
@@ -66,20 +66,20 @@ def choose_unseen_days(days: Sequence[date], count: int) -> list[date]:
 
 # --- Tariffs
 
-# The fitted fields of a tariff, in the order of an array of rates.
+# The tariff fields that are fitted, in the order used by rate arrays.
 RATES = ("base", "per_km", "per_minute", "minimum")
-# An amount above this many times the median is an error of the records.
+# Amounts above this multiple of the median are treated as data errors.
 MAX_MEDIAN_MULTIPLE = 100
 LONGEST_WAIT_QUANTILE = 0.99
-# With fewer days, daily totals say too little about a tariff.
+# With fewer days than this, daily totals are too noisy for choosing between tariffs.
 MIN_DAYS_TO_CHOOSE = 5
 
 
 def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None, waits_s: Floats) -> tuple[str, list[str]]:
-    """Return the TOML of the policy ``name`` with tariffs that are fitted to the days, and notes about the fit.
+    """Fit the tariffs of policy ``name`` to ``days``. Return the fitted policy as TOML, and notes on the fit.
 
-    Recorded amounts include surge and waiting, so a policy with a fitted tariff charges for neither. The reach and the
-    waiting limit are raised to cover nearly all of ``waits_s``, the recorded waits.
+    Recorded amounts already include surge and waiting charges, so the fitted policy disables both. The maximum reach
+    and wait time are raised to cover nearly all of the recorded waits in ``waits_s``.
     """
     policy = policies.load(name)
     notes = list[str]()
@@ -120,14 +120,14 @@ def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None, waits_
 
 
 def format_toml_with_notes(document: Mapping[str, Any], notes: Sequence[str]) -> str:
-    """Return TOML that begins with the notes as comments."""
+    """Serialise a document as TOML, with the notes as leading comments."""
     return "".join(f"# {note}\n" for note in notes) + tomli_w.dumps(document)
 
 
 def _extract_priced_trips(day: Trace, roads: RoadTable | None, unit: int) -> pl.DataFrame:
-    """Return the completed trips, with the kilometres and minutes by which a replay of the day prices them.
+    """Return the day's completed trips, with the kilometres and minutes that a replay would use to price them.
 
-    Fares and pay are in the policy's minor units (``unit`` is 100 for cents); NaN if not recorded.
+    Fares and pay are in the policy's minor units (``unit`` is 100 for cents), or NaN if not recorded.
     """
     table = get_direct_requests(select_completed(day))
     metres, seconds = predict_trips(table, day, roads)
@@ -139,14 +139,14 @@ def _extract_priced_trips(day: Trace, roads: RoadTable | None, unit: int) -> pl.
 
 
 def select_completed(trace: Trace) -> Trace:
-    """Keep only the completed requests. Without a recorded state, a recorded drop-off counts as completion."""
+    """Keep only completed requests. A request with no recorded state counts as completed if it has a drop-off time."""
     state = pc.field("recorded_state")
     is_completed = (state == "completed") | (state.is_null() & pc.field("recorded_dropoff_time").is_valid())
     return replace(trace, requests=trace.requests.filter(is_completed))
 
 
 def predict_trips(table: pa.Table, training: Trace, roads: RoadTable | None) -> tuple[Floats, Floats]:
-    """Return the metres and seconds of each request's trip, from the travel model fitted to ``training``."""
+    """Predict each trip's distance in metres and duration in seconds, using a travel model fitted to ``training``."""
     travel = build_travel_model(training) if roads is None else build_road_travel(training, roads)
     hours = np.maximum(to_utc_us(table["request_time"]), to_utc_us(table["pickup_after"])) // HOUR_US
     places = get_places(table)
@@ -161,7 +161,7 @@ def predict_trips(table: pa.Table, training: Trace, roads: RoadTable | None) -> 
 
 
 def _fit_kind(policy: policy_pb.Policy, kind: str, trips: pl.DataFrame, notes: list[str]) -> bool:
-    """Fit the fare and the pay of one kind of job, in place. Return whether there was enough data for one of them."""
+    """Fit the policy's fare and pay tariffs for one job kind. Return whether there was enough data to fit either."""
     fare = find_tariff(KINDS[kind], policy.fares)
     pay = find_tariff(KINDS[kind], policy.pays)
     if fare is None or pay is None:
@@ -178,7 +178,7 @@ def _fit_kind(policy: policy_pb.Policy, kind: str, trips: pl.DataFrame, notes: l
         if count >= MIN_SAMPLES:
             rates = choose_rates(legs, amounts, trips["day"].to_numpy(), _get_rates(tariff))
             source = f"fitted to {count:,} trips"
-        elif is_fitted:  # The fare was fitted, but too little pay is recorded.
+        elif is_fitted:  # The fare was fitted, but too few trips have recorded pay.
             rates = _get_rates(fare) * pay_share
             source = f"{count} recorded; {pay_share:.0%} of the fare, as in the policy"
         else:
@@ -197,10 +197,10 @@ def _fit_kind(policy: policy_pb.Policy, kind: str, trips: pl.DataFrame, notes: l
 
 
 def choose_rates(legs: Floats, amounts: Floats, days: Ints, start: Floats) -> Floats:
-    """Fit rates with and without a price per minute, and return those that come closer to the daily totals.
+    """Fit rates with and without a per-minute price, and return whichever set better matches the daily totals.
 
-    Modelled minutes depend mostly on distance, so a price per minute can fit single trips well and still make prices
-    follow each day's traffic when the real ones do not. ``days`` (n,) numbers the days; see ``fit_rates`` for the rest.
+    Modelled minutes depend mostly on distance, so a per-minute price can fit individual trips well yet make prices vary
+    with daily traffic when real prices do not. ``days`` (n,) is each trip's day index; see ``fit_rates`` for the rest.
     """
     rates = fit_rates(legs, amounts, start)
     if np.unique(days).size < MIN_DAYS_TO_CHOOSE:
@@ -220,15 +220,15 @@ def _are_usable(amounts: Floats) -> Bools:
 
 
 def fit_rates(legs: Floats, amounts: Floats, start: Floats) -> Floats:
-    """Fit the rates that explain the amounts by kilometres and minutes.
+    """Fit tariff rates by regressing trip amounts on distance and duration.
 
-    A regression with a soft L1 loss gives the rates' proportions, so that flat fares and wrong places hardly matter. It
-    follows the typical trip, so the rates are then scaled to give the recorded total.
+    A soft L1 loss makes the regression robust to flat fares and incorrect locations. Because it fits the typical trip
+    rather than the mean, the rates are then scaled to match the recorded total.
 
     Args:
         legs: The kilometres and minutes of each trip, shape (n, 2).
-        amounts: The amount of each trip, shape (n,); NaN if unknown.
-        start: The rates from which the search begins, shape (4,).
+        amounts: The amount for each trip, shape (n,), or NaN if unknown.
+        start: The initial guess for the rates, shape (4,).
 
     Returns:
         The rates in the order of RATES, shape (4,).
@@ -238,7 +238,7 @@ def fit_rates(legs: Floats, amounts: Floats, start: Floats) -> Floats:
     legs = legs[usable]
     amounts = amounts[usable]
 
-    # Begin with a minimum that applies to some trips. Otherwise the loss does not depend on it.
+    # Start with a minimum price that applies to some trips, or the loss would have no gradient with respect to it.
     start = np.maximum(start, 1) * median / np.median(_compute_prices(np.maximum(start, 1), legs))
     start[-1] = np.quantile(_compute_prices(start, legs), 0.1)
 
@@ -250,7 +250,7 @@ def fit_rates(legs: Floats, amounts: Floats, start: Floats) -> Floats:
 
 
 def _compute_prices(rates: Floats, legs: Floats) -> Floats:
-    """Return the price of each trip without rounding: base, distance and time, but at least the minimum."""
+    """Return each trip's unrounded price: the base, distance and time charges, subject to the minimum."""
     return np.asarray(np.maximum(rates[0] + legs @ rates[1:3], rates[3]))
 
 
@@ -259,29 +259,29 @@ def _get_rates(tariff: policy_pb.Tariff) -> Floats:
 
 
 def _to_row(tariff: policy_pb.Tariff) -> dict[str, Any]:
-    """Return a tariff as a row of a policy file. Protobuf's JSON has int64 as strings, so convert them back."""
+    """Convert a tariff to a policy file row, restoring the int64 fields that protobuf JSON encodes as strings."""
     row = json_format.MessageToDict(tariff, preserving_proto_field_name=True)
     return row | {field.name: value for field, value in tariff.ListFields() if field.type == field.TYPE_INT64}
 
 
 # --- The fleet
 
-# With less time around their trips, couriers leave before the market can give them their last one.
+# With a smaller margin around their trips, couriers go offline before the market can assign their last one.
 MIN_MARGIN_MINUTES = 10.0
 
 
 def count_recorded_couriers(day: Trace) -> int:
-    """Return how many couriers the requests name."""
+    """Return the number of distinct couriers recorded in the day's requests."""
     return int(pc.count_distinct(day.requests["recorded_courier_id"]).as_py())
 
 
 def fit_fleet(
     behaviour: Behaviour, days: Sequence[Trace], published: Mapping[str, float]
 ) -> tuple[Behaviour, list[str]]:
-    """Return the behaviour with shifts that give the couriers and hours of a mean day, and notes about the fit.
+    """Fit shifts to an average day's courier count and hours. Return the updated behaviour, and notes on the fit.
 
-    The target number of couriers is the published one, or else the number of recorded courier ids. Shifts are inferred
-    as chains of trips. ``margin_minutes`` is fitted to the hours, and ``shifts_per_courier`` to the couriers.
+    The target courier count is the published figure, falling back to the number of recorded courier IDs. Shifts are
+    inferred as chains of trips. ``margin_minutes`` is fitted to the hours, and ``shifts_per_courier`` to the count.
     """
     if days[0].has_recorded_shifts:
         return behaviour, ["fleet: the trace records shifts, and replays use them"]
@@ -298,7 +298,7 @@ def fit_fleet(
 
     if "hours" in published:
         missing_hours = published["hours"] - float(np.mean([roster.hours for roster in rosters]))
-        # Each shift has the margin twice: before its first trip and after its last.
+        # The margin applies twice per shift: before the first trip and after the last.
         ideal_margin = chains.margin_minutes + missing_hours * 60 / (2 * shift_count)
         margin = round(min(max(ideal_margin, MIN_MARGIN_MINUTES), 720.0), 1)
         chains = chains.model_copy(update={"margin_minutes": margin})
@@ -321,19 +321,19 @@ def fit_fleet(
 
 # --- Behaviour
 
-# The standard normal quantile of 0.9.
+# The 90th percentile of the standard normal distribution.
 NORMAL_P90 = 1.2816
 
 
 def update_couriers(behaviour: Behaviour, **settings: object) -> Behaviour:
-    """Return a copy of the behaviour with other settings for its couriers."""
+    """Return a copy of the behaviour with the given courier settings replaced."""
     return behaviour.model_copy(update={"couriers": behaviour.couriers.model_copy(update=settings)})
 
 
 def build_recorded_behaviour(trace: Trace) -> Behaviour:
-    """Return the behaviour to start from if a trace records waits but no offers.
+    """Build the initial behaviour for a trace that records waits but not offers.
 
-    Its waits already include any declined offers, and its clients gave up only where it says so.
+    The recorded waits already include time lost to declined offers, and patience is fitted to the trace's requests.
     """
     taxi = behaviours.load("taxi")
     boarding = fit_boarding(trace.requests)
@@ -345,7 +345,7 @@ def build_recorded_behaviour(trace: Trace) -> Behaviour:
 
 
 def adapt_behaviour(behaviour: Behaviour, policy: policy_pb.Policy, trace: Trace) -> tuple[Behaviour, list[str]]:
-    """Return the behaviour with the policy's prices as the usual ones, and without what a load test cannot play."""
+    """Use the policy's tariffs as the behaviour's usual prices, and disable features that load tests do not support."""
     kind, _ = Counter(trace.requests["kind"].to_pylist()).most_common(1)[0]
     fare = find_tariff(KINDS[kind], policy.fares)
     pay = find_tariff(KINDS[kind], policy.pays)
@@ -364,10 +364,10 @@ def adapt_behaviour(behaviour: Behaviour, policy: policy_pb.Policy, trace: Trace
 
 
 def refit_legs(legs: Legs, replayed_s: Floats, recorded_s: Floats) -> Legs:
-    """Return a leg factor that moves the p50 and p90 of the waits replayed with ``legs`` towards the recorded ones.
+    """Adjust the leg factor ``legs`` so that the replayed p50 and p90 waits move towards the recorded ones.
 
-    Waits are treated as lognormal, so the variance of the factor's logarithm adds to theirs. If the replayed waits are
-    too widely spread even without that variance, the error is shared between the two percentiles.
+    Waits are treated as lognormal, so the factor's log variance adds to theirs. If the replayed waits are too dispersed
+    even without that variance, the error is split between the two percentiles.
     """
     (replayed_p50, replayed_p90), (recorded_p50, recorded_p90) = (
         np.log(np.maximum(np.quantile(waits_s, (0.5, 0.9)), 1.0)) for waits_s in (replayed_s, recorded_s)

@@ -62,7 +62,7 @@ from services.runtime.progress import ProgressCallback, ignore_progress, progres
 
 AS_IT_WAS = "as-it-was"
 CHANGED = "changed"
-# Statistics of couriers' earnings in a replay, and their labels.
+# Courier earnings statistics for a replay, as (label, expression) pairs.
 EARNINGS = {
     "total_minor": ("total earnings", pl.sum("earned_minor")),
     "p10_minor": ("earnings per courier, 10th percentile", pl.quantile("earned_minor", 0.1, "linear")),
@@ -76,9 +76,8 @@ class CounterfactualResult:
     """The results of a simulated counterfactual.
 
     Attributes:
-        earnings: The statistics in EARNINGS for each policy, as means over seeds.
-        fidelity: How closely the replay under the log's own policy reproduces the log. It limits how reliable the
-            other results are.
+        earnings: Each policy's EARNINGS statistics, averaged across seeds.
+        fidelity: How closely the baseline replay reproduces the log, which limits the reliability of the other results.
     """
 
     experiment: Experiment
@@ -89,12 +88,12 @@ class CounterfactualResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rules:
-    """The first policy and zones of a log, and how often they changed later.
+    """A log's initial policy and zones, and how many times each was changed later.
 
     Attributes:
-        matchers: The names of the plug-ins that decided rounds.
-        pricing: The names of the plug-ins that priced jobs.
-        is_simulated: Whether a replay or a demo wrote the log.
+        matchers: The names of the matcher plugins used in the log.
+        pricing: The names of the pricing plugins used in the log.
+        is_simulated: Whether the log was written by a replay or a demo.
     """
 
     policy: policy_pb.Policy
@@ -109,7 +108,7 @@ class Rules:
 
 
 def read_rules(log: Path) -> Rules:
-    """Read the rules of a log. Raises TraceError if it has no policy."""
+    """Scan a log for its policies, zones and plugins. Raises TraceError if it does not contain a policy."""
     policies: list[policy_pb.Policy] = []
     zones: list[str] = []
     matchers = set[str]()
@@ -144,16 +143,16 @@ def read_rules(log: Path) -> Rules:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Counterfactual:
-    """A log, and a changed policy to compare with the log's own policy.
+    """An event log and a modified policy to compare against the log's original policy.
 
     Attributes:
-        trace: The folder of the log's trace in Parquet form.
-        rules: The log's policy and zones. These zones also apply under the ``changed`` policy.
-        matchers: The matchers that a replay may import, as "module:function".
-        window: The time to measure, in the log and in its replays. By default from the first request to the last.
+        trace: The directory containing the log as a Parquet trace.
+        rules: The log's policy and zones. The same zones are used with the ``changed`` policy.
+        matchers: The matchers that a replay is allowed to import, as "module:function".
+        window: The measurement window for the log and its replays. By default, from the first request to the last.
 
     Raises:
-        ExperimentError: Neither policy names one of the ``matchers``.
+        ExperimentError: One of the ``matchers`` is not used by either policy.
     """
 
     log: Path
@@ -174,14 +173,14 @@ class Counterfactual:
             )
 
     def find_missing_plugins(self) -> list[str]:
-        """Return the plug-ins that decided the log, but not the replay under its own policy."""
+        """Return the plugins that were used in the log but are missing from the baseline replay."""
         matchers = self.rules.matchers - {self.rules.policy.matching.matcher}
         names = [f"matcher {name}" for name in matchers]
         names += [f"pricing {name}" for name in self.rules.pricing]
         return sorted(names)
 
     def build_variant(self, label: str, policy: policy_pb.Policy) -> Variant:
-        """Return the variant of a policy, with the matcher that it names. Raises PolicyError if that is not listed."""
+        """Build a variant from a policy and its matcher. Raises PolicyError if the matcher is not in ``matchers``."""
         matcher = policy.matching.matcher
         if matcher and matcher not in self.matchers:
             raise PolicyError(f"matching.matcher: a replay imports {matcher} only if you add --matchers {matcher}")
@@ -215,10 +214,10 @@ def _summarise_earnings(findings: Findings, label: str) -> dict[str, float | Non
 
 
 def _measure_fidelity(plan: Counterfactual, findings: Findings) -> dict[str, Any]:
-    """Compare the replay under the log's own policy with the log itself.
+    """Measure how closely the baseline replay reproduces the log.
 
-    Returns the share of jobs that go to the recorded courier, the correlation of couriers' earnings, the recorded total
-    earnings, and the relative errors of the mean wait, fare and pay.
+    Returns the share of jobs assigned to the recorded courier, the correlation of courier earnings, the recorded total
+    earnings, and the relative errors in mean wait, fare and pay.
     """
     trace = read_trace(plan.trace)
     window = plan.window or find_default_window(trace)
@@ -329,10 +328,10 @@ def counterfactual(
 
 
 def _with_matcher(rules: Rules, allowed: Sequence[str]) -> Rules:
-    """Set ``matching.matcher`` in the log's policy to the matcher that decided its rounds, if that is allowed.
+    """Set ``matching.matcher`` in the log's policy to the matcher that ran its rounds, if it is in ``allowed``.
 
-    A replay logs the name of its matcher in the rounds, not in the policy. The name lacks the module if the matcher was
-    passed as an object.
+    Replays record the matcher's name on each round rather than in the policy. The name has no module prefix if the
+    matcher was passed as an object.
     """
     used_matchers = [name for name in allowed if rules.matchers & {name, name.rpartition(":")[2]}]
     if not used_matchers or rules.policy_changes or rules.policy.matching.matcher:
@@ -343,7 +342,7 @@ def _with_matcher(rules: Rules, allowed: Sequence[str]) -> Rules:
 
 
 def _build_changed_policy(policy: policy_pb.Policy, change: list[str] | None, other: str | None) -> policy_pb.Policy:
-    """Return the policy with the changes of ``--set``, or the other policy."""
+    """Load the policy ``other`` if given, otherwise apply the ``--set`` overrides to ``policy``."""
     if other is not None:
         return policies.load(other)
 

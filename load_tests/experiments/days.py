@@ -26,7 +26,7 @@ QUARTER_HOUR_S = 900
 
 
 def parse_time_zone(name: str | None) -> ZoneInfo | None:
-    """Return the zone that --time-zone names. Exits with code 2 if it is unknown."""
+    """Parse the --time-zone option. Exits with code 2 if the time zone is unknown."""
     try:
         return None if name is None else ZoneInfo(name)
     except (ZoneInfoNotFoundError, ValueError, OSError):
@@ -34,7 +34,7 @@ def parse_time_zone(name: str | None) -> ZoneInfo | None:
 
 
 def count_requests_by_day(trace: Trace, zone: ZoneInfo) -> Counter[date]:
-    """Return the local dates that have requests, in order, with the number of their requests."""
+    """Count requests by local date, in chronological order. Dates without requests are omitted."""
     quarters, counts = np.unique(
         to_utc_us(trace.requests["request_time"]) // (QUARTER_HOUR_S * SECOND), return_counts=True
     )
@@ -45,14 +45,14 @@ def count_requests_by_day(trace: Trace, zone: ZoneInfo) -> Counter[date]:
 
 
 def prepare_day_experiment(experiment: Experiment, day: date, zone: ZoneInfo, folder: Path) -> Experiment:
-    """Write the trace of one day into the folder, and return the experiment on it."""
+    """Write one day of the trace to ``folder`` and return a copy of the experiment that uses it."""
     since, until = _get_day_bounds(day, zone)
     write_trace(open_trace(experiment.trace, ReadOptions(since=since, until=until)), folder / TRACE_FOLDER)
     return replace(experiment, trace=folder / TRACE_FOLDER)
 
 
 def select_days(trace: Trace, days: Sequence[date], zone: ZoneInfo) -> Trace:
-    """Return the trace with only the requests of these days, and their offers."""
+    """Filter a trace to the requests made on these days, along with their offers."""
     request_us = to_utc_us(trace.requests["request_time"])
     rows = []
     for day in days:

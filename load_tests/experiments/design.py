@@ -18,7 +18,7 @@ from load_tests.traces.writing import FILES
 
 @dataclass(frozen=True, slots=True)
 class Variant:
-    """A policy with its plug-ins, and their name in reports."""
+    """A policy and its plugins, with a label for reports."""
 
     label: str
     policy: policy_pb.Policy
@@ -26,7 +26,7 @@ class Variant:
 
     @property
     def folder_name(self) -> str:
-        """The folder of its runs. Tools and guides read it by this name."""
+        """The name of the directory for this variant's runs. Tools and guides depend on this naming scheme."""
         return self.label.replace("/", "_")
 
 
@@ -35,19 +35,19 @@ class Experiment:
     """A comparison of policies on one trace.
 
     Attributes:
-        trace: The folder of a Parquet trace.
+        trace: The directory containing a Parquet trace.
         variants: The policies to compare. The first is the baseline.
-        behaviour: How people act.
-        seeds: Each variant is replayed once with each of these.
+        behaviour: The behaviour model for clients and couriers.
+        seeds: The random seeds. Each variant is replayed once per seed.
         own_travel: Whether each policy keeps its own travel model.
-        keeps_logs: Whether to keep the event log of each replay.
+        keeps_logs: Whether to keep each replay's event log.
         is_audited: Whether to audit each replay. Requires ``keeps_logs``.
-        zones: The market's zones as a GeoJSON document; empty for none.
-        roads: The network on which couriers drive.
-        window: The time to measure. By default from the trace's first request to its last.
+        zones: The market's zones as GeoJSON, or an empty string for no zones.
+        roads: The road network that couriers drive on.
+        window: The measurement window. By default, from the trace's first request to its last.
 
     Raises:
-        ExperimentError: A label is not a usable folder name, or two labels would share a folder.
+        ExperimentError: A label is not a valid directory name, or two labels map to the same directory.
     """
 
     trace: Path
@@ -68,7 +68,7 @@ class Experiment:
             if not (isinstance(label, str) and label.strip(". ") and label.isprintable()):
                 raise ExperimentError(f"variants: {label!r:.60} cannot be a label: use a name such as 'patient'")
 
-            # Some file systems do not tell capitals apart.
+            # Some file systems are case-insensitive.
             folder = variant.folder_name.casefold()
             if folder in labels:
                 raise ExperimentError(f"variants: {labels[folder]!r} and {label!r} would share a folder: rename one")
@@ -77,11 +77,11 @@ class Experiment:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Run:
-    """One replay: a policy and a seed.
+    """A single replay with one policy and one seed.
 
     Attributes:
-        digest: A hash of everything that the result depends on.
-        plugins: The plug-ins, as ``pack_plugins`` returns them.
+        digest: A hash of all inputs that affect the result, used as the cache key.
+        plugins: The plugins, serialised by ``pack_plugins``.
     """
 
     label: str
@@ -100,7 +100,7 @@ class Run:
 
 
 def plan_runs(experiment: Experiment, out: Path) -> list[Run]:
-    """Return the runs, sorted by seed and then by policy, so that the runs to compare follow each other."""
+    """List an experiment's runs, ordered by seed and then by policy so that paired runs are adjacent."""
     trace_hash = hash_trace(experiment.trace)
     behaviour_json = experiment.behaviour.model_dump_json()
     plugins = [pack_plugins(variant.plugins) for variant in experiment.variants]

@@ -31,19 +31,19 @@ TABLES = ("results", "differences", "couriers", "jobs")
 def run_experiment(
     experiment: Experiment, out: Path, workers: Workers | None = None, report: ProgressCallback = ignore_progress
 ) -> Findings:
-    """Execute all runs, and write a Parquet file for each table, summary.json and report.html.
+    """Execute all runs, then write summary.json, report.html and one Parquet file per table.
 
     Args:
         experiment: The trace, variants and seeds to replay.
-        out: The folder for the results. Finished replays there are reused.
-        workers: Where the replays run. By default in the calling process.
-        report: Receives the progress.
+        out: The output directory. Completed replays in it are reused.
+        workers: The workers that run the replays. By default, they run in the calling process.
+        report: A progress callback.
 
     Returns:
-        The tables that were written, and their hash.
+        The result tables and their hash.
 
     Raises:
-        PluginError: A plug-in cannot be copied, or it fails.
+        PluginError: A plugin fails or cannot be copied.
         ClusterError: The Ray cluster cannot run a replay.
     """
     runs = plan_runs(experiment, out)
@@ -72,7 +72,7 @@ def run_experiment(
 
 
 def summarise_experiment(experiment: Experiment, findings: Findings) -> dict[str, Any]:
-    """Return the quality of service by policy, as means over seeds, and the hash."""
+    """Build the contents of summary.json, including each policy's mean service measures and the result hash."""
     audits = [{"policy": label, "seed": seed, **audit.as_data()} for (label, seed), audit in findings.audits.items()]
     return {
         "trace": read_metadata(experiment.trace / METADATA_FILE).name,

@@ -60,7 +60,7 @@ RoadsPath = Annotated[
 
 @contextmanager
 def open_workers(processes: int | None, ray: str | None = None) -> Iterator[Workers]:
-    """Yield the workers that the options --processes and --ray describe; by default one process for each core.
+    """Yield the workers selected by --processes and --ray. The default is one local process per core.
 
     Raises ExperimentError if the Ray cluster cannot be used.
     """
@@ -73,7 +73,7 @@ def open_workers(processes: int | None, ray: str | None = None) -> Iterator[Work
     if processes is not None and ray != "local":
         raise ExperimentError("a Ray cluster decides how many replays run at a time: leave out processes (--processes)")
 
-    # Ray is an optional extra, so import it only here.
+    # Import lazily, because Ray is an optional dependency.
     from load_tests.experiments.ray_cluster import ray_cluster
     from load_tests.experiments.ray_workers import RayWorkers
 

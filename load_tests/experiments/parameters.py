@@ -21,12 +21,12 @@ NUMBER = re.compile(r"(?P<number>-?\d+(?:\.\d+)?)(?P<unit>s?)")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parameter:
-    """A field and the values to try: a list, or a range from ``low`` to ``high``.
+    """A policy field and the values to try, given as either a list or a range from ``low`` to ``high``.
 
     Attributes:
-        path: Names and list indices with dots, such as matching.batch_window or pays.0.per_km.
-        whole: Whether the range has only whole numbers.
-        unit: "s" for durations.
+        path: A dotted path of field names and list indices, such as matching.batch_window or pays.0.per_km.
+        whole: Whether the range is restricted to integers.
+        unit: "s" for durations, otherwise empty.
     """
 
     path: str
@@ -37,7 +37,7 @@ class Parameter:
     unit: str = ""
 
     def to_policy_value(self, number: float) -> Any:
-        """Return a number of the range in the notation of policy files."""
+        """Convert a number drawn from the range to the notation used in policy files."""
         value = round(number) if self.whole else round(number, 4)
         return f"{value:g}s" if self.unit else value
 
@@ -66,12 +66,12 @@ def parse_parameter(text: str) -> Parameter:
 def _parse_value(text: str) -> Any:
     try:
         return json.loads(text)
-    except ValueError:  # Not JSON, or a number with too many digits for Python.
+    except ValueError:  # Not JSON, or an integer that exceeds Python's digit limit.
         return text
 
 
 def build_grid(parameters: Sequence[Parameter]) -> list[dict[str, Any]]:
-    """Return every combination of values, each as path -> value. Raises TraceError for ranges."""
+    """Return every combination of values as a dict keyed by path. Raises TraceError if a parameter is a range."""
     for parameter in parameters:
         if not parameter.values:
             raise TraceError(f"--vary {parameter.path}: a range needs --trials; without it, list the values")
@@ -82,7 +82,7 @@ def build_grid(parameters: Sequence[Parameter]) -> list[dict[str, Any]]:
 
 
 def with_values(policy: policy_pb.Policy, values: Mapping[str, Any]) -> policy_pb.Policy:
-    """Return the policy with other values; None removes one. Raises PolicyError, as for the changes of a file."""
+    """Copy a policy, overriding values by dotted path. None removes a field. Raises PolicyError if invalid."""
     current = json_format.MessageToDict(policy, preserving_proto_field_name=True)
     changes: dict[str, Any] = {"remove": [path for path, value in values.items() if value is None]}
     for path, value in values.items():
@@ -93,7 +93,7 @@ def with_values(policy: policy_pb.Policy, values: Mapping[str, Any]) -> policy_p
 
 
 def _add_change(changes: dict[str, Any], current: Any, path: str, value: Any) -> None:
-    """Add a value to the changes. Changes replace whole lists, so to change one row, include all current rows."""
+    """Add an override to ``changes``. Lists are replaced whole, so changing one row means copying all current rows."""
     *parents, last = path.split(".")
     node: Any = changes
     for name in parents:

@@ -25,15 +25,15 @@ import cloudpickle
 
 from dispatcher.core.plugins import Plugin, PluginError, Plugins
 
-# The packages of the wheel. In a checkout, `gig` has a second folder: the code that is generated from the contract.
+# The packages in the wheel. In a checkout, `gig` has a second directory containing the generated protobuf code.
 PACKAGES = ("dispatcher", "geo", "gig", "load_tests", "matching", "ratings", "services")
-# Code, presets and tables. Pages, compiled files and backups of editors do not change results.
+# Hash only code, presets and tables. Web pages, bytecode and editor backups do not affect results.
 SUFFIXES = (".py", ".toml")
 
 
 @cache
 def code_digest() -> str:
-    """Return the hash of this installation's sources, with uncommitted changes. Each process reads them once."""
+    """Return a hash of the installed source code, including uncommitted changes. Computed once per process."""
     return hash_sources({name: _get_package_folders(name) for name in PACKAGES})
 
 
@@ -42,10 +42,10 @@ def _get_package_folders(package: str) -> list[Path]:
 
 
 def hash_sources(folders: Mapping[str, Sequence[Path]]) -> str:
-    """Return a hash of the names and contents of the sources. ``folders``: the folders of each package, by name."""
+    """Hash the names and contents of source files. ``folders`` maps each package name to its directories."""
     sources = {}
     for package, portions in folders.items():
-        for folder in reversed(portions):  # as for imports, the first folder wins
+        for folder in reversed(portions):  # as with imports, the first directory wins
             for path in folder.rglob("*"):
                 if path.suffix in SUFFIXES and not path.name.startswith((".", "pyproject.")) and path.is_file():
                     sources[f"{package}/{path.relative_to(folder).as_posix()}"] = path
@@ -59,14 +59,14 @@ def hash_sources(folders: Mapping[str, Sequence[Path]]) -> str:
 
 
 def pack_plugins(plugins: Plugins) -> bytes:
-    """Pickle plug-ins. The bytes are sent to worker processes, and are also hashed into each run's cache key.
+    """Pickle plugins. The bytes are sent to worker processes, and are also hashed into each run's cache key.
 
-    The bytes hold the code and the values that the functions use, from the script and from every module that is not
-    installed. So a Ray node does not need these files, and each replay begins with the same state. The bytes hold only
-    a hash of the sources of a plug-in's own package, and of the user's modules that a function imports while it runs.
+    Code and values from the user's script and from modules that are not installed are pickled by value, so Ray nodes do
+    not need those files and every replay starts from the same state. The full source of a plugin's own package, and of
+    any user modules that it imports at run time, is included only as a hash.
 
     Raises:
-        PluginError: A plug-in cannot be pickled.
+        PluginError: A plugin cannot be pickled.
     """
     active_plugins = plugins.list_active()
     local_modules = []
@@ -74,7 +74,7 @@ def pack_plugins(plugins: Plugins) -> bytes:
         local_modules = [module for name, module in list(sys.modules.items()) if _is_local(name, module)]
 
     content = BytesIO()
-    # With one pickler, plug-ins that share an object or a global variable still share its copy.
+    # Use a single pickler so that plugins that share an object or global still share it after unpickling.
     pickler = _Pickler(content)
     for module in local_modules:
         cloudpickle.register_pickle_by_value(module)
@@ -90,7 +90,7 @@ def pack_plugins(plugins: Plugins) -> bytes:
 
 
 def unpack_plugins(content: bytes) -> Plugins:
-    """Return new copies of the plug-ins in a result of ``pack_plugins``. Raises PluginError if a library is missing."""
+    """Unpickle fresh copies of plugins serialised by ``pack_plugins``. Raises PluginError if a library is missing."""
     sources, _, pickled = pickle.loads(content)
     unpickler = pickle.Unpickler(BytesIO(pickled))
     try:
@@ -101,7 +101,7 @@ def unpack_plugins(content: bytes) -> Plugins:
 
 
 class _Pickler(cloudpickle.Pickler):
-    """Pickles a user's code by value. ``imports`` collects the packages that this code imports when it runs."""
+    """Pickles user code by value. ``imports`` collects the packages that the code imports at run time."""
 
     def __init__(self, content: BytesIO) -> None:
         super().__init__(content)
@@ -110,7 +110,7 @@ class _Pickler(cloudpickle.Pickler):
     def add(self, plugin: Plugin) -> None:
         try:
             self.dump(plugin)
-        except Exception as error:  # a user's object can raise anything
+        except Exception as error:  # pickling a user's object can raise any exception
             raise PluginError(
                 f"the {plugin.kind} {plugin.name} cannot be copied for each replay ({error}): create that object "
                 "inside the function"
@@ -118,12 +118,12 @@ class _Pickler(cloudpickle.Pickler):
 
     def reducer_override(self, value: Any) -> object:
         if isinstance(value, CodeType) and value.co_filename:
-            # cloudpickle drops the file name. Errors and debuggers need it. Python 3.13 interns it, so as a string it
-            # would be pickled differently after the module is imported again.
+            # cloudpickle drops the file name, which tracebacks and debuggers need. Pass it as bytes, because Python
+            # 3.13 interns the string, which would then pickle differently after the module is reimported.
             return _restore_filename, (value.replace(co_filename=""), os.fsencode(value.co_filename))
-        if isinstance(value, cached_property):  # in Python 3.11, it holds a lock
+        if isinstance(value, cached_property):  # contains an unpicklable lock in Python 3.11
             return cached_property, (value.func,), {"attrname": value.attrname}
-        # A function under functools.cache, such as ``code_digest``, would otherwise be pickled only by name.
+        # A function wrapped in functools.cache, such as ``code_digest``, would otherwise be pickled by name only.
         if isinstance(value, type(code_digest)) and _is_copied(value.__module__):
             return _restore_cache, (value.__wrapped__, value.cache_parameters())
 
@@ -131,8 +131,8 @@ class _Pickler(cloudpickle.Pickler):
         if isinstance(value, FunctionType) and reduced is not NotImplemented:
             self.imports.update(_find_imports(value.__code__, value.__module__ or ""))
         if isinstance(value, type) and reduced is not NotImplemented and len(reduced) > 2:
-            # The argument before the last is a random id. With it, the bytes differ in each process, and unpickling
-            # overwrites the user's own class, whose methods then keep the global variables of that moment.
+            # Drop the penultimate argument, a random ID. It would make the bytes differ between processes, and make
+            # unpickling overwrite the user's own class, leaving its methods with a stale copy of the globals.
             create, (*arguments, _, extra), *state = reduced
             return create, (*arguments, None, extra), *state
 
@@ -152,7 +152,7 @@ def _is_copied(module: str) -> bool:
 
 
 def _is_local(name: str, module: ModuleType) -> bool:
-    """Return whether a module is a user's own source file."""
+    """Return whether a module was loaded from one of the user's own source files."""
     attributes = vars(module) if type(module) is ModuleType else {}
     file = str(attributes.get("__file__"))
     return file.endswith(".py") and attributes["__name__"] == name and _is_user_package(name.partition(".")[0], file)
@@ -160,16 +160,16 @@ def _is_local(name: str, module: ModuleType) -> bool:
 
 @cache
 def _is_user_package(package: str, location: str | Path) -> bool:
-    """Return whether a package at this place is neither ours, nor Python's, nor installed."""
+    """Return whether a package is user code, rather than ours, part of the standard library or installed."""
     path = Path(location)
     is_installed = not {"site-packages", "dist-packages"}.isdisjoint(path.parts) or path.is_relative_to(sys.base_prefix)
     return not (is_installed or package in PACKAGES or package in sys.stdlib_module_names)
 
 
 def _find_imports(code: CodeType, module: str) -> Iterator[str]:
-    """Yield the top-level packages that the code of a module imports, also in its inner functions."""
+    """Yield the top-level packages imported by a code object, including by its nested functions."""
     instructions = [instruction for instruction in dis.get_instructions(code) if instruction.opname != "EXTENDED_ARG"]
-    # The import's level is loaded two instructions before IMPORT_NAME. It is above 0 for a relative import.
+    # The import level is loaded two instructions before IMPORT_NAME, and is non-zero for relative imports.
     for level, instruction in zip(instructions, instructions[2:], strict=False):
         if instruction.opname == "IMPORT_NAME":
             yield (module if level.argval else instruction.argval).partition(".")[0]
@@ -180,7 +180,7 @@ def _find_imports(code: CodeType, module: str) -> Iterator[str]:
 
 
 def _hash_imported_sources(packages: set[str]) -> list[str]:
-    """Return a hash of each of the user's files in these packages, and in those that they import. No code runs."""
+    """Hash each user file in these packages and their transitive imports, without executing any code."""
     digests = []
     seen = {"", "__main__"}
     while unseen := packages - seen:
@@ -189,7 +189,7 @@ def _hash_imported_sources(packages: set[str]) -> list[str]:
         for file in _find_user_files(name):
             source = file.read_bytes()
             digests.append(hashlib.sha256(source).hexdigest())
-            with suppress(SyntaxError):  # the import reports it
+            with suppress(SyntaxError):  # reported later, when the module is imported
                 packages = packages | set(_find_imports(compile(source, file, "exec"), name))
 
     return digests
@@ -198,7 +198,7 @@ def _hash_imported_sources(packages: set[str]) -> list[str]:
 def _find_user_files(package: str) -> list[Path]:
     try:
         spec = find_spec(package)
-    except ValueError:  # a module that a program has created
+    except ValueError:  # a dynamically created module has no spec
         return []
     if spec is None:
         return []
@@ -217,8 +217,8 @@ def _find_user_files(package: str) -> list[Path]:
 
 
 def _hash_plugin_sources(function: object) -> str:
-    """Return a hash of the sources of the package or module that defines a function; empty for a script."""
-    function = getattr(function, "func", function)  # unwraps a partial
+    """Hash the source of the package or module that defines a function. Returns an empty string for a script."""
+    function = getattr(function, "func", function)  # unwrap functools.partial
     module_name = getattr(function, "__module__", None) or ""
     name = module_name.partition(".")[0]
     module = sys.modules.get(name)
@@ -232,8 +232,8 @@ def _hash_plugin_sources(function: object) -> str:
 
 
 def describe_machine() -> dict[str, str | int]:
-    """Return the processor, the number of cores, and the versions of Python and the operating system."""
-    # On Linux, neither psutil nor platform knows the processor's model.
+    """Return the CPU model, core count, Python version and operating system."""
+    # On Linux, neither psutil nor platform reports the CPU model.
     info = Path("/proc/cpuinfo")
     lines = info.read_text("utf-8-sig").splitlines() if info.exists() else []
     models = (line.partition(":")[2].strip() for line in lines if line.startswith("model name"))

@@ -24,15 +24,15 @@ NO_CLUSTER = "no Ray cluster runs on this machine: set RAY_ADDRESS, run ray star
 
 @contextmanager
 def ray_cluster(address: str, processes: int) -> Iterator[None]:
-    """Connect this process to Ray until the block ends. A program that has connected itself keeps its connection.
+    """Connect to Ray for the duration of the block. If Ray is already initialised, the existing connection is used.
 
     Args:
-        address: "local" starts Ray on this machine, and stops it after the block. "auto" is the cluster that
-            RAY_ADDRESS names or that runs on this machine. Others are HOST:PORT or ray://HOST:PORT.
-        processes: For "local", how many replays run at a time.
+        address: "local" starts Ray on this machine and stops it on exit. "auto" joins the cluster at RAY_ADDRESS or the
+            one running on this machine. Any other value must be HOST:PORT or ray://HOST:PORT.
+        processes: For "local", the number of replays to run in parallel.
 
     Raises:
-        ClusterError: The cluster does not start, or cannot be reached.
+        ClusterError: The cluster fails to start or cannot be reached.
     """
     if ray.is_initialized():
         yield
@@ -40,9 +40,9 @@ def ray_cluster(address: str, processes: int) -> Iterator[None]:
 
     os.environ["RAY_USAGE_STATS_ENABLED"] = "0"
     if address == LOCAL:
-        # Without a token, Ray would write one to the home directory. It reads the token once in each process.
+        # Set a token, or Ray would write one to the home directory. Ray reads it only once per process.
         os.environ["RAY_AUTH_TOKEN"] = os.environ.get("RAY_AUTH_TOKEN") or secrets.token_hex(32)
-        # Ray's sockets need a short path, which TMPDIR may not be.
+        # Use /tmp, because TMPDIR may be too long for Ray's socket paths.
         with (
             TemporaryDirectory(prefix="gig-ray-", dir="/tmp", ignore_cleanup_errors=True) as folder,
             _connect(address=LOCAL, num_cpus=processes, include_dashboard=False, _temp_dir=folder),
@@ -75,7 +75,7 @@ def _connect(**options: Any) -> Iterator[None]:
 
 
 def _require_server(address: str) -> None:
-    """Raise ClusterError unless a gRPC server responds at the address. Ray itself would try for two minutes."""
+    """Raise ClusterError unless a gRPC server responds at the address. Ray itself would retry for two minutes."""
     target = address.removeprefix("ray://")
     if not target:
         raise ClusterError(f"the Ray address {address!r} names no host: write HOST:PORT or ray://HOST:PORT")
@@ -87,7 +87,7 @@ def _require_server(address: str) -> None:
         try:
             check(b"", timeout=CONNECT_TIMEOUT_S, wait_for_ready=True)
         except grpc.RpcError as error:
-            if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:  # a refusal is a response too
+            if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:  # any other error means that a server responded
                 raise ClusterError(
                     f"no Ray cluster responds at {address}: check the address, and that the cluster runs"
                 ) from None

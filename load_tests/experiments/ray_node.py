@@ -12,12 +12,12 @@ from typing import Any
 
 import ray
 
-# The results of a replay depend on these distributions.
+# The installed packages whose versions affect replay results.
 DISTRIBUTIONS = ("gig-dispatch", "numpy", "ortools")
 
 
 def get_installed_versions() -> dict[str, str]:
-    """Return the version of each distribution that results depend on; "none" if it is not installed."""
+    """Return the version of each package in DISTRIBUTIONS, or "none" for any that is not installed."""
     versions = {}
     for name in DISTRIBUTIONS:
         try:
@@ -28,7 +28,7 @@ def get_installed_versions() -> dict[str, str]:
 
 
 def _hash_installed_code() -> str:
-    """Return the hash of gig-dispatch's sources on this node; "none" if they are too old to compute it."""
+    """Return this node's gig-dispatch source hash, or "none" if the installed version is too old to compute one."""
     try:
         from load_tests.experiments.provenance import code_digest
     except ImportError:
@@ -37,15 +37,15 @@ def _hash_installed_code() -> str:
 
 
 def replay_on_node(expected_versions: Mapping[str, str], expected_digest: str, inputs: Sequence[Any]) -> Any:
-    """Execute a run, if this node has the same software as the caller.
+    """Execute a run, provided that this node has the same software as the caller.
 
     Args:
         expected_versions: The caller's version of each distribution.
-        expected_digest: The hash of the caller's sources.
-        inputs: Ray references to the run and its trace, which only gig-dispatch can unpickle.
+        expected_digest: The caller's source hash.
+        inputs: Ray object references to the run and its trace. Unpickling them requires gig-dispatch.
 
     Returns:
-        The files of the results by name, or an error message if the software differs.
+        The result files keyed by name, or an error message if the software differs.
     """
     versions = get_installed_versions()
     for distribution, expected_version in expected_versions.items():

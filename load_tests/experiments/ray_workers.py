@@ -18,14 +18,14 @@ from load_tests.experiments.workers import Advance, Workers
 from load_tests.traces.errors import ClusterError
 from load_tests.traces.reading import read_trace
 
-# The maximum number of retries of a replay whose node or process was killed.
+# How many times to retry a replay whose node or process was killed.
 MAX_RETRIES = 10
 
 
 class RayWorkers(Workers):
     """Runs replays on the Ray cluster that this process is connected to.
 
-    Each node gets the trace once. The nodes need no common file system: tasks return the files of their results.
+    The trace is sent to each node once. Tasks return their result files, so no shared file system is needed.
     """
 
     def __init__(self) -> None:
@@ -49,7 +49,7 @@ class RayWorkers(Workers):
 
 
 def _fetch_result(task: Any) -> dict[str, bytes]:
-    """Return the files of a finished task. Raises its error, or ClusterError."""
+    """Return a finished task's result files. Re-raises the task's exception, or raises ClusterError."""
     try:
         result = ray.get(task)
     except RayTaskError as error:

@@ -13,10 +13,10 @@ REACTION_TEXTS = {
     "work": "couriers begin and stop by earnings",
     "accept": "couriers weigh offers",
 }
-# The fields of a policy that set what clients pay, and what couriers earn.
+# The policy fields that determine what clients pay and what couriers earn.
 PRICE_FIELDS = frozenset({"fares", "surge"})
 PAY_FIELDS = frozenset({"pays", "floors", "pay_period", "surge"})
-# Also includes the amounts that simulated people never react to.
+# All monetary fields, including those that simulated people never react to.
 MONEY_FIELDS = PRICE_FIELDS | PAY_FIELDS | {"employment", "tax_basis_points", "cancellations"}
 SHORT_RUN_NOTE = (
     "These are short-run effects, which may not last: over weeks, couriers enter or leave the market as pay changes,"
@@ -26,13 +26,13 @@ SHORT_RUN_NOTE = (
 
 
 def list_reactions(behaviour: Behaviour, variants: Sequence[Variant]) -> list[str]:
-    """Return the kinds of choices in which people react, and "plug-in NAME" for each behaviour plug-in."""
+    """List the kinds of choice in which people react, plus a "plug-in NAME" entry for each behaviour plugin."""
     plugins = (f"plug-in {variant.plugins.behaviour.name}" for variant in variants if variant.plugins.behaviour)
     return [*behaviour.reactions, *dict.fromkeys(plugins)]
 
 
 def describe_reactions(behaviour: Behaviour, variants: Sequence[Variant]) -> str:
-    """Return the reactions in words. Say so if people ignore prices and pay."""
+    """Describe how simulated people react, adding a note if they ignore prices and pay."""
     text = "; ".join(REACTION_TEXTS.get(name, name) for name in list_reactions(behaviour, variants)) or "none"
     where = _name_variants_without_plugin(variants)
     if behaviour.clients.demand or behaviour.couriers.supply or where is None:
@@ -41,9 +41,9 @@ def describe_reactions(behaviour: Behaviour, variants: Sequence[Variant]) -> str
 
 
 def _name_variants_without_plugin(variants: Sequence[Variant]) -> str | None:
-    """Return " under LABELS" for the variants without a behaviour plug-in.
+    """Return " under LABELS", listing the variants that have no behaviour plugin.
 
-    Return "" if no variant has such a plug-in, and None if every variant has one.
+    Returns an empty string if none of the variants has one, or None if they all do.
     """
     labels = [variant.label for variant in variants if variant.plugins.behaviour is None]
     if len(labels) == len(variants):
@@ -52,7 +52,7 @@ def _name_variants_without_plugin(variants: Sequence[Variant]) -> str | None:
 
 
 def find_varied_fields(variants: Sequence[Variant]) -> set[str]:
-    """Return the fields of prices and pay in which the variants differ. A pricing plug-in can change them all."""
+    """Return the monetary fields that differ between variants. A pricing plugin counts as changing prices and pay."""
     first = variants[0]
     fields = set[str]()
     for other in variants[1:]:
@@ -66,12 +66,12 @@ def find_varied_fields(variants: Sequence[Variant]) -> set[str]:
 
 
 def list_caveats(varied: Iterable[str]) -> list[str]:
-    """Return the short-run note if any of the ``varied`` policy fields sets prices or pay."""
+    """Return SHORT_RUN_NOTE in a list if any of the ``varied`` policy fields affects money, otherwise an empty list."""
     return [SHORT_RUN_NOTE] if MONEY_FIELDS.intersection(varied) else []
 
 
 def find_reaction_warnings(behaviour: Behaviour, variants: Sequence[Variant], varied: Iterable[str]) -> list[str]:
-    """Return a warning if, under some variant, nobody reacts to the ``varied`` fields of the policy."""
+    """Return a warning if simulated people ignore the ``varied`` price or pay fields under any variant."""
     fields = set(varied)
     ignored = []
     if fields & PRICE_FIELDS and behaviour.clients.demand is None:

@@ -58,11 +58,11 @@ SUMMARY_FILE = "days.json"
 def _replay_days(
     experiment: Experiment, trace: Trace, zone: ZoneInfo, out: Path, workers: Workers, report: ProgressCallback
 ) -> list[dict[str, Any]]:
-    """Run the experiment on each day, in a folder named by the date. Write and return a summary of each day."""
+    """Run the experiment for each day in a directory named after its date. Write and return the daily summaries."""
     days = {out / day.isoformat(): day for day in count_requests_by_day(trace, zone)}
     experiments = {folder: prepare_day_experiment(experiment, day, zone, folder) for folder, day in days.items()}
 
-    # Submit all days at once, to keep every worker busy. ``run_experiment`` below then reuses the finished replays.
+    # Submit all days together to keep every worker busy. ``run_experiment`` below then reuses the completed replays.
     runs = [run for folder, daily_experiment in experiments.items() for run in plan_runs(daily_experiment, folder)]
     workers.execute(runs, report)
 

@@ -36,7 +36,7 @@ def reprice_log(log: Path, current: Policy, changed: Policy, window: Window, eve
 
 
 def build_earnings_table(preview: PolicyPreview) -> pl.DataFrame:
-    """Return each courier's pay in minor units, in total and per hour, with the largest loss first."""
+    """Tabulate each courier's total and hourly pay before and after the change, in minor units, largest loss first."""
     amounts = ("before", "after", "difference")
     rows = [
         (row.courier_id, row.pay.before, row.pay.after, row.pay.after - row.pay.before, row.worked.seconds / 3600)
@@ -50,7 +50,7 @@ def build_earnings_table(preview: PolicyPreview) -> pl.DataFrame:
 
 
 def build_repricing_page(preview: PolicyPreview, change: str, is_simulated: bool) -> Page:
-    """Return the report. ``change`` describes the policy change as the user specified it."""
+    """Build the repricing report page. ``change`` describes the policy change as the user specified it."""
     figure = draw_pay_changes(build_earnings_table(preview), preview.currency_code)
     rows = [Row(cells) for cells in list_courier_rows(preview)]
     return Page(

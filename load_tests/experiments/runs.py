@@ -26,13 +26,13 @@ from load_tests.simulation.replay.window import WindowData, serialise_window
 from load_tests.traces.reading import Trace
 from services.runtime.progress import ProgressCallback, ignore_progress
 
-# Written last: if this file exists, the run is complete.
+# This file is written last, so its presence marks the run as complete.
 OUTCOME_FILE = "outcome.json"
 LOG_FILE = "events.log.gz"
 
 
 def is_done(run: Run) -> bool:
-    """Return whether the run's results exist and come from the same inputs."""
+    """Return whether the run already has complete results from the same inputs."""
     try:
         outcome = json.loads((run.folder / OUTCOME_FILE).read_text("utf-8-sig"))
     except (OSError, json.JSONDecodeError):
@@ -44,7 +44,7 @@ def is_done(run: Run) -> bool:
 
 
 def execute_run(run: Run, trace: Trace, progress: ProgressCallback = ignore_progress) -> None:
-    """Replay the trace and write the results to the run's folder."""
+    """Replay the trace and write the results to the run's directory."""
     _empty_folder(run)
     with open_log(run.folder / LOG_FILE, "wb") if run.keeps_log else nullcontext() as log:
         files = _replay(run, trace, log, progress)
@@ -52,7 +52,7 @@ def execute_run(run: Run, trace: Trace, progress: ProgressCallback = ignore_prog
 
 
 def execute_run_in_memory(run: Run, trace: Trace) -> dict[str, bytes]:
-    """Replay the trace and return the files of the results by name, for ``write_results`` on another machine."""
+    """Replay the trace and return the result files keyed by name, to pass to ``write_results`` on another machine."""
     if not run.keeps_log:
         return _replay(run, trace)
 
@@ -63,7 +63,7 @@ def execute_run_in_memory(run: Run, trace: Trace) -> dict[str, bytes]:
 
 
 def write_results(run: Run, files: Mapping[str, bytes]) -> None:
-    """Write the results of a run that another machine executed."""
+    """Write the results of a run that was executed on another machine."""
     _empty_folder(run)
     _write(run, files)
 
@@ -71,7 +71,7 @@ def write_results(run: Run, files: Mapping[str, bytes]) -> None:
 def _replay(
     run: Run, trace: Trace, log: BinaryIO | None = None, progress: ProgressCallback = ignore_progress
 ) -> dict[str, bytes]:
-    """Replay the trace, and return the files of the results by name, without the log."""
+    """Replay the trace and return the result files keyed by name, excluding the event log."""
     scenario = prepare_scenario(
         trace,
         policy_pb.Policy.FromString(run.policy_bytes),
@@ -94,7 +94,7 @@ def _replay(
 
 
 def to_parquet(table: pa.Table, window: WindowData) -> bytes:
-    """Return the file of a table of results. Its metadata name the window."""
+    """Serialise a result table as Parquet, recording the measurement window in its metadata."""
     buffer = BytesIO()
     pq.write_table(table.replace_schema_metadata({"window": json.dumps(window)}), buffer, compression="zstd")
     return buffer.getvalue()
@@ -106,7 +106,7 @@ def _empty_folder(run: Run) -> None:
 
 
 def _write(run: Run, files: Mapping[str, bytes]) -> None:
-    """Write the files in their order: the last one marks the run as complete."""
+    """Write the files in order, because the last one marks the run as complete."""
     for name, content in files.items():
         (run.folder / name).write_bytes(content)
 
@@ -131,12 +131,12 @@ def _build_outcome(run: Run, record: Record, replay: TraceReplay) -> dict[str, A
 
 
 def read_outcome(run: Run) -> dict[str, Any]:
-    """Return the measures of a finished run."""
+    """Read a completed run's outcome file, which contains its measures."""
     return dict(json.loads((run.folder / OUTCOME_FILE).read_text("utf-8-sig")))
 
 
 def read_run_tables(runs: Sequence[Run], name: str) -> pa.Table:
-    """Return the table ``jobs`` or ``couriers`` of all runs, with the policy and the seed as first columns."""
+    """Concatenate the ``jobs`` or ``couriers`` tables from all runs, prepending policy and seed columns."""
     parts = []
     for run in runs:
         table = pq.read_table(run.folder / f"{name}.parquet")

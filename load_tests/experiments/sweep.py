@@ -70,9 +70,9 @@ LEAD = (
     " efficient if no other one is better in one of the four and at least as good in the others."
 )
 WAIT = "wait_mean_s"
-# The results that decide whether a setting is efficient: 1 if less is better, -1 if more is.
+# The objectives for Pareto efficiency: 1 to minimise, -1 to maximise.
 OBJECTIVES = {WAIT: 1, "hourly": -1, "fare_per_job": 1, "platform_margin": -1}
-# The results of a setting, with their headings. Amounts are whole units of the currency here.
+# The result columns for each setting, with their headings. Amounts are in major currency units, such as dollars.
 RESULTS = {
     WAIT: Part("mean wait", Unit.SECONDS),
     "hourly": Part("earnings per hour", Unit.MONEY),
@@ -88,7 +88,7 @@ HEADINGS = tuple(part.label for part in RESULTS.values())
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sweep:
-    """The parameters to vary. ``trials``: number of points that the optimiser tries; 0 for the whole grid of values."""
+    """A parameter sweep. ``trials`` is the number of optimiser trials, or 0 for a full grid search."""
 
     trace: Path
     policy: policy_pb.Policy
@@ -101,19 +101,19 @@ class Sweep:
 
     @property
     def name(self) -> str:
-        """The policy and its plug-ins, as reports name them."""
+        """The display name for reports, made up of the policy and its plugins."""
         return " + ".join(
             [self.policy.name, *(f"{plugin.kind} {plugin.name}" for plugin in self.plugins.list_active())]
         )
 
     @property
     def varied_fields(self) -> set[str]:
-        """The top-level fields of the policy that the parameters change."""
+        """The top-level policy fields that the parameters change."""
         return {parameter.path.partition(".")[0] for parameter in self.parameters}
 
     @property
     def unchanged(self) -> Experiment:
-        """The experiment that tries the policy as it is."""
+        """An experiment with the unmodified policy."""
         return Experiment(
             trace=self.trace,
             variants=(Variant("unchanged", self.policy, self.plugins),),
@@ -123,21 +123,21 @@ class Sweep:
         )
 
     def build_experiment(self, points: Sequence[dict[str, Any]]) -> Experiment:
-        """Return the experiment that tries these points."""
+        """Build an experiment with one variant per point."""
         variants = tuple(
             Variant(format_label(point), with_values(self.policy, point), self.plugins) for point in points
         )
         return replace(self.unchanged, variants=variants)
 
     def describe_window(self, trace: Trace) -> WindowData:
-        """Return the time that the results of every point cover."""
+        """Return the measurement window shared by all points."""
         return serialise_window(self.window or find_default_window(trace), get_market_zone(trace, self.policy))
 
 
 def run_sweep(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallback = ignore_progress) -> pl.DataFrame:
-    """Return one row for each point: its parameters, means over seeds, and whether it is efficient.
+    """Run a sweep, and return one row per point with its parameters, mean results and Pareto efficiency.
 
-    Writes points.parquet and frontier.html. Points that were tried before in the same folder are not run again.
+    Writes points.parquet and frontier.html. Points that already have results in ``out`` are not rerun.
     """
     if sweep.trials:
         rows = _optimise(sweep, out, workers, report)
@@ -183,20 +183,20 @@ def _summarise_point(point: dict[str, Any], runs: Sequence[Run]) -> dict[str, An
 
 
 def _compute_hourly_minor(run: Run) -> float | None:
-    """Return all earnings over all hours online, in minor units; None if nobody was online."""
+    """Return total earnings divided by total hours online, in minor units, or None if nobody was online."""
     earned, hours = figures.select_earnings_and_hours(pl.DataFrame(read_run_tables([run], "couriers")), run.label)
     return float(earned.sum() / hours.sum()) if hours.size else None
 
 
 def _optimise(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallback) -> list[dict[str, Any]]:
-    """Search with NSGA-II (Deb et al. 2002), seeded.
+    """Search the parameter space with NSGA-II (Deb et al. 2002), using a fixed seed.
 
     Runs a whole generation at a time, so that the search does not depend on how many replays run in parallel.
     """
     import optuna
 
     optuna.logging.set_verbosity(optuna.logging.WARNING)
-    # Aim at three generations or more, with 4 to 20 points each.
+    # Aim for at least three generations of 4 to 20 points each.
     generation_size = min(20, max(sweep.trials // 3, 4))
     sampler = optuna.samplers.NSGAIISampler(population_size=generation_size, seed=1)
     study = optuna.create_study(directions=["minimize"] * len(OBJECTIVES), sampler=sampler)
@@ -225,7 +225,7 @@ def _optimise(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallbac
 
 
 def _scale_progress(report: ProgressCallback, finished: int, running: int, trials: int) -> ProgressCallback:
-    """Return a callback that converts the progress of one generation into the progress of the whole sweep."""
+    """Return a callback that maps one generation's progress to the progress of the whole sweep."""
 
     def report_part(share: float | None, text: str = "") -> None:  # noqa: ARG001 - counts replays, not trials
         report((finished + (share or 0.0) * running) / trials, f"{finished} of {trials} settings done")
@@ -245,14 +245,14 @@ def _suggest(trial: optuna.Trial, parameter: Parameter) -> Any:
 
 
 def _get_costs(row: dict[str, Any]) -> list[float] | None:
-    """Return the objectives of a point so that less is better, or None if one is unknown."""
+    """Return a point's objectives as costs to minimise, or None if any is unknown."""
     if any(row[name] is None for name in OBJECTIVES):
         return None
     return [sign * row[name] for name, sign in OBJECTIVES.items()]
 
 
 def mark_efficient(rows: Sequence[dict[str, Any]]) -> list[bool]:
-    """Return which points are Pareto efficient: no other point is better in one objective and worse in none."""
+    """Flag the Pareto-efficient points: those that no other point beats on one objective without losing on another."""
     costs = [_get_costs(row) for row in rows]
 
     def is_dominated(own: list[float]) -> bool:
@@ -272,7 +272,7 @@ def _format_results(point: dict[str, Any], currency: str) -> list[str]:
 
 
 def _write_frontier(sweep: Sweep, points: pl.DataFrame, window: WindowData, path: Path) -> None:
-    """Write the report: a chart of all points, and a table ordered by wait."""
+    """Write the HTML report, with frontier charts and a table of all points sorted by wait time."""
     metadata = read_metadata(sweep.trace / METADATA_FILE)
     names = [parameter.path for parameter in sweep.parameters]
     columns = (*names, *HEADINGS, "efficient")
@@ -399,7 +399,7 @@ def sweep(
 
 
 def _with_reactions(plan: Sweep, trace: Trace) -> Sweep:
-    """Add the preset "reactions" if prices or pay vary, and the usual fares are in the policy's currency."""
+    """Add the "reactions" preset if prices or pay are varied and the usual fares are in the policy's currency."""
     if trace.metadata.instance_set:
         return plan
 

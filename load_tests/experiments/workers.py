@@ -16,27 +16,27 @@ from load_tests.traces.reading import Trace, read_trace
 from services.runtime.process_pool import ProcessPool
 from services.runtime.progress import ProgressCallback, ignore_progress
 
-# How often the progress of running replays is read.
+# The polling interval for replay progress, in seconds.
 POLL_S = 0.25
-# The progress of a replay is capped at this value until its results are written.
+# A replay's progress is capped at this value until its results are written.
 MAX_RUNNING_PROGRESS = 0.999
 
 
 class Advance(Protocol):
-    """Receives the number of replays finished so far, and the sum of the progress of the running replays."""
+    """A progress callback that receives the number of finished replays and the summed progress of the running ones."""
 
     def __call__(self, finished: int, running: float = 0.0) -> None:
-        """Report the progress."""
+        """Report progress."""
         ...
 
 
 class Workers(ABC):
-    """Runs replays, several at a time. The results do not depend on where a replay runs."""
+    """An executor that runs replays in parallel. Results do not depend on where a replay runs."""
 
     def execute(self, runs: Sequence[Run], report: ProgressCallback = ignore_progress) -> None:
-        """Execute the runs that are not finished, and write their results to their folders.
+        """Execute any runs that are not yet complete, and write the results to each run's directory.
 
-        An error in a run is raised here. Runs that finished before stay finished.
+        If a run fails, its error is re-raised here. Results from runs that have already finished are kept.
         """
         pending_runs = [run for run in runs if not is_done(run)]
         already_done = len(runs) - len(pending_runs)
@@ -46,7 +46,7 @@ class Workers(ABC):
         def advance(finished: int, running: float = 0.0) -> None:
             nonlocal progress
             done = already_done + finished
-            # A worker may begin its next replay before the finished one is counted.
+            # A worker may start its next replay before the previous one is counted as finished.
             progress = max(progress, min(done + running, total) / total)
             report(progress, f"{done} of {len(runs)} replays done")
 
@@ -56,12 +56,12 @@ class Workers(ABC):
 
     @abstractmethod
     def _replay(self, runs: Sequence[Run], advance: Advance) -> None:
-        """Execute all of these runs, and report the progress."""
+        """Execute all of these runs, reporting progress through ``advance``."""
 
 
-# --- Processes on this machine
+# --- Local processes
 
-# In a worker process: the progress of every worker, which the parent reads, and the index of this worker.
+# Set in each worker process: the shared progress array that the parent reads, and this worker's index in it.
 _shares: Any = None
 _index = 0
 
@@ -69,9 +69,9 @@ _index = 0
 class ProcessWorkers(Workers):
     """A context manager that runs replays on this machine.
 
-    With one process, replays run in the calling process. Otherwise worker processes start with the first replays, serve
-    every later call of ``execute``, and end with the block. A script that uses them needs
-    ``if __name__ == "__main__":``, because each process imports the script.
+    With one process, replays run in the calling process. Otherwise, a process pool is started on first use, reused by
+    later calls to ``execute``, and shut down on exit. Scripts that use a pool need an ``if __name__ == "__main__":``
+    guard, because each worker process imports the script.
     """
 
     def __init__(self, processes: int = 1) -> None:
@@ -125,12 +125,12 @@ class ProcessWorkers(Workers):
 
 @lru_cache(maxsize=1)
 def _read_trace_cached(folder: Path) -> Trace:
-    """Read a trace; each process reads the trace of its replays only once."""
+    """Read a trace, caching it so that each process reads it only once."""
     return read_trace(folder)
 
 
 def _initialize(shares: Any, next_index: Any) -> None:
-    """Prepare a worker process."""
+    """Give a new worker process its slot in the shared progress array."""
     global _shares, _index
     _shares = shares
     with next_index.get_lock():

@@ -40,7 +40,7 @@ CENTRE = (40.75, -73.98)
 SPREAD = (0.015, 0.012)
 ROUND_S = 2.0
 QUIET_SHARE = 0.35
-# The probabilities of people's actions.
+# The probabilities of each simulated action.
 DECLINE_SHARE = 0.05
 IGNORE_SHARE = 0.02
 CANCEL_SHARE = 0.04
@@ -62,7 +62,7 @@ Act = Callable[[], object]
 
 @dataclass(slots=True, kw_only=True)
 class BusyMarket:
-    """A market in one process, whose people react to its events. The tariffs change halfway through."""
+    """An in-process market with simulated people who react to its events. The tariffs change halfway through."""
 
     couriers: int
     jobs_an_hour: float
@@ -76,9 +76,9 @@ class BusyMarket:
     _queue: list[tuple[int, int, Act]] = field(default_factory=list)
     _count: int = 0
     _rng: np.random.Generator = field(init=False)
-    # By courier number: positions in degrees.
+    # Positions in degrees, indexed by courier number.
     _positions: Floats = field(init=False)
-    # By courier number: the surge zone to which a courier follows a nudge.
+    # The surge zone that each nudged courier is heading for, keyed by courier number.
     _goals: dict[int, tuple[float, float]] = field(default_factory=dict)
 
     def run(self, progress: Callable[[float], None] = lambda _share: None) -> list[events_pb.Event]:
@@ -97,7 +97,7 @@ class BusyMarket:
             at_s += float(self._rng.exponential(3600 / self.jobs_an_hour))
             if at_s >= self.hours * 3600:
                 break
-            # Demand peaks in the middle third, so that the jobs of the peak end within the run.
+            # Demand peaks in the middle third, so that the peak's jobs finish before the run ends.
             if self._happens(1.0 if 1 <= 3 * at_s / (self.hours * 3600) < 2 else QUIET_SHARE):
                 self._schedule_in(at_s, self._build_request_action(f"job-{self._count}"))
 
@@ -161,7 +161,7 @@ class BusyMarket:
         return act
 
     def _move_couriers(self) -> PositionDelta:
-        """Move available couriers at random, or to the surge zone of their nudge."""
+        """Move some free couriers at random, or to the surge zone that they were nudged towards."""
         numbers = queries.free_couriers(self._market)
         numbers = numbers[self._rng.random(numbers.size) < 0.15]
         self._positions[numbers] += self._rng.normal(0, 2e-4, (numbers.size, 2))
@@ -202,7 +202,7 @@ class BusyMarket:
         self._execute(Command(PlaceJobRequest(quote_id=job_id, client_id=client_id)))
 
     def _run_round(self) -> None:
-        """Run the due background work and a matching round, both with the same positions."""
+        """Run any background work that is due and then a matching round, using the same positions for both."""
         delta = self._move_couriers()
         scheduler = self._scheduler
         positions = SimulatedPositions(lambda: self._market, lambda _now_us: delta)
@@ -216,7 +216,7 @@ class BusyMarket:
         self._schedule_in(ROUND_S, self._run_round)
 
     def _react_to(self, event: events_pb.Event) -> None:
-        """Schedule the reactions of people to an event."""
+        """Schedule people's reactions to an event."""
         match event.WhichOneof("body"):
             case "offer_made":
                 self._answer(event.offer_made.offer)
@@ -319,7 +319,7 @@ class BusyMarket:
             self._schedule_in(60.0, lambda: self._execute(contest))
 
     def _review(self) -> None:
-        """Let a reviewer claim the most urgent review and decide it a little later."""
+        """Have a reviewer claim the most urgent review and decide it shortly afterwards."""
         reviewer = str(self._rng.choice(REVIEWERS))
         log_length = len(self.log)
         if not self._execute(Command(ClaimReviewRequest(reviewer_id=reviewer, review_id=""))):
@@ -359,7 +359,7 @@ class BusyMarket:
 
 
 def _load_policy() -> policy_pb.Policy:
-    """Return the preset "city", with a rating window that closes within a run."""
+    """Load the "city" preset, with a rating window short enough to close during a run."""
     city_policy = policy.load("city")
     city_policy.ratings.window.FromSeconds(SIMULATED_RATING_WINDOW_S)
     return city_policy

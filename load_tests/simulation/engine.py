@@ -28,11 +28,11 @@ from matching.solve.round import solve
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 NEVER = 2**62
-# A constant, so that every run makes the same identifiers.
+# Fixed, so that every run generates the same IDs.
 SECRET = bytes(range(SECRET_BYTES))
-# Actions between two reports of progress.
+# The number of actions between progress reports.
 REPORT_EVERY = 500
-# Simulated phones never lose contact, so skip the chores that check for that.
+# Simulated phones never lose contact, so skip the background checks for that.
 SIMULATED_CHORES = tuple(work for work in Chore if work not in (Chore.CONTACT, Chore.SILENCE))
 
 # Called with the market time in microseconds.
@@ -42,7 +42,7 @@ EventSink = Callable[[list[events_pb.Event]], None]
 
 
 class Priority(IntEnum):
-    """The order of actions at the same moment: jobs end before shifts end, and shifts end before requests arrive."""
+    """The order of simultaneous actions. For example, jobs end before shifts do, and shifts end before new requests."""
 
     PROGRESS = 0
     ONLINE = 1
@@ -53,15 +53,15 @@ class Priority(IntEnum):
     IDLE = 6
     OPINION = 7
     REVIEW = 8
-    # The market's own work comes last.
+    # The market's scheduler runs last.
     STEP = 9
 
 
 class Simulation:
     """A market on a simulated clock.
 
-    Subclasses schedule the actions of clients and couriers, and provide the positions of couriers. By default, couriers
-    accept every offer at once. ``sink`` receives every event.
+    Subclasses schedule client and courier actions and supply courier positions. By default, couriers accept every
+    offer immediately. ``sink`` receives every event.
     """
 
     def __init__(self, market: Market, policy: policy_pb.Policy, start_us: int, sink: EventSink) -> None:
@@ -71,25 +71,25 @@ class Simulation:
         # Observers receive every event before the market applies it.
         self.observers: list[EventSink] = []
 
-        # Wall-clock seconds of each matching round, from the problem to the offers.
+        # The wall-clock duration of each matching round in seconds, from building the problem to making the offers.
         self.round_s: list[float] = []
         self._round_began = 0.0
 
         self._queue: list[tuple[int, Priority, int, Action]] = []
         self._counter = 0
-        # The number of actions in the queue that are not the market's own steps.
+        # The number of queued actions, excluding scheduler steps.
         self._pending = 0
 
         self._scheduler = Scheduler(market, start_us, SIMULATED_CHORES)
         self._positions = SimulatedPositions(lambda: market, self.collect_position_updates)
-        # The earliest step in the queue.
+        # The time of the earliest queued scheduler step.
         self._next_step_us = NEVER
 
-        # How long rounds pause after a round without an eligible courier. A change of jobs or free couriers ends the
-        # pause.
+        # How long to pause matching after a round finds no eligible courier. The pause ends early if the waiting jobs
+        # or free couriers change.
         self.futile_round_pause_us = 0
         self._rounds_after_us = 0
-        # The waiting jobs and free couriers when the pause began.
+        # The waiting jobs and free couriers at the start of the pause.
         self._paused_with: Hashable = None
 
     def collect_position_updates(self, now: int) -> PositionDelta:
@@ -97,14 +97,14 @@ class Simulation:
         raise NotImplementedError
 
     def drive(self, offer: offer_pb.Offer, now: int) -> None:
-        """Schedule the courier's progress; the courier has just accepted the offer."""
+        """Schedule the progress of a courier who has just accepted an offer."""
         raise NotImplementedError
 
     def react(self, events: list[events_pb.Event]) -> None:
-        """Let people react to the market's own work, such as a surge tick. By default, nobody does."""
+        """Let people react to the market's background events, such as surge ticks. Does nothing by default."""
 
     def open(self, market_id: str, at_us: int, zones_geojson: str = "") -> None:
-        """Open the market. It has no limits for clients, because all recorded demand is real."""
+        """Open the market with per-client limits disabled, because all recorded demand is genuine."""
         events = self.market.decide_opening(
             market_id, without_client_limits(self.policy), at_us, zones_geojson, secret=SECRET
         )
@@ -112,21 +112,21 @@ class Simulation:
         self.apply(events)
 
     def schedule(self, at_us: int, priority: Priority, action: Action) -> None:
-        """Call the action at this market time."""
+        """Schedule ``action`` to run at market time ``at_us``."""
         self._counter += 1
         if priority is not Priority.STEP:
             self._pending += 1
         heapq.heappush(self._queue, (at_us, priority, self._counter, action))
 
     def play(self, progress: ProgressCallback, matcher: Plugin | None = None) -> None:
-        """Run the simulation to its end.
+        """Run the simulation to completion.
 
         Args:
-            progress: Receives the share of the simulation that is over.
-            matcher: Solves the rounds instead of the policy's solver.
+            progress: Called with the fraction completed so far.
+            matcher: A plugin that solves each round instead of the policy's solver.
 
         Raises:
-            PolicyError: The policy names a matcher and none is given. A policy file alone must not import code.
+            PolicyError: The policy specifies a matcher but none was passed. A policy file alone must not import code.
         """
         name = self.policy.matching.matcher
         if name and matcher is None:
@@ -145,9 +145,9 @@ class Simulation:
         return round_.problem
 
     def rounds(self, progress: ProgressCallback = ignore_progress) -> Iterator[Round]:
-        """Run every action in order, and the market's own work at the end of each moment.
+        """Run the queued actions in order, stepping the scheduler after all actions with the same timestamp.
 
-        Yield each matching round. ``settle`` it before you ask for the next.
+        Yields each matching round. The caller must ``settle`` it before requesting the next one.
         """
         actions_done = 0
         while self._queue:
@@ -161,7 +161,7 @@ class Simulation:
             is_end_of_moment = not self._queue or self._queue[0][0] > now
             if is_end_of_moment:
                 quiet_until_us = self._scheduler.quiet_until_us()
-                # Most moments need no step of the scheduler, and the next one is scheduled already.
+                # Usually no scheduler step is needed now, and the next one is already queued.
                 if now >= quiet_until_us or now <= self._rounds_after_us:
                     round_ = self._step(now)
                     if round_ is not None:
@@ -176,8 +176,8 @@ class Simulation:
 
         self._expire_remaining_jobs()
 
-    def share_done(self, now: int, done: int) -> float:  # noqa: ARG002 - subclasses that know their end use the time
-        """Return the share of the simulation that is over after ``done`` actions."""
+    def share_done(self, now: int, done: int) -> float:  # noqa: ARG002 - used by subclasses with a known end time
+        """Estimate the fraction of the simulation that is complete after ``done`` actions."""
         return done / (done + len(self._queue))
 
     def apply(self, events: list[events_pb.Event]) -> None:
@@ -188,11 +188,11 @@ class Simulation:
         self._sink(events)
 
     def decide(self, command: Command, now: int) -> None:
-        """Carry out a command. Raises DispatchError if the market refuses it."""
+        """Execute a command. Raise DispatchError if the market rejects it."""
         self.apply(self.market.decide(command, now))
 
     def _step(self, now: int) -> Round | None:
-        """Do the market's own work that is due, and open a matching round if a batch window ends now."""
+        """Run any background work that is due, and open a matching round if a batch window has just ended."""
         step_events: list[events_pb.Event] = []
         for events in self._scheduler.step(self._positions, now):
             self.apply(events)
@@ -201,7 +201,7 @@ class Simulation:
         if step_events and self.policy.matching.HasField("scheduling"):
             self._keep_reservations(step_events, now)
 
-        # Skip the batch windows that ended since the last step: no job was waiting in them.
+        # Skip the batch windows that have elapsed since the last step, as no jobs were waiting during them.
         self._scheduler.skip_windows(now)
         if now <= self._rounds_after_us and self._scheduler.participants() != self._paused_with:
             self._rounds_after_us = 0
@@ -220,20 +220,20 @@ class Simulation:
         return round_
 
     def _pause_rounds(self, now: int) -> None:
-        """Begin the pause after a round without an eligible courier, if the simulation has one."""
+        """Pause matching after a round that found no eligible courier, if a pause is configured."""
         if self.futile_round_pause_us:
             self._rounds_after_us = now + self.futile_round_pause_us
             self._paused_with = self._scheduler.participants()
 
     def _schedule_step(self, now: int) -> None:
-        """Schedule the next step while other actions remain."""
+        """Queue the next scheduler step, as long as other actions remain."""
         at_us = self._scheduler.next_us(now, self._rounds_after_us)
         if at_us is not None and at_us < self._next_step_us and self._pending:
             self._next_step_us = at_us
             self.schedule(at_us, Priority.STEP, lambda _now: None)
 
     def settle(self, round_: Round, assignment: Assignment) -> None:
-        """Make the offers of a solved round, and let the couriers answer."""
+        """Make a solved round's offers and have the couriers answer them."""
         now = round_.as_of_us
         if not len(assignment.candidates) and round_.booked is None:
             self._pause_rounds(now)
@@ -243,7 +243,7 @@ class Simulation:
         self.round_s.append(perf_counter() - self._round_began)
 
         for event in events:
-            # Skip offers that are already gone: another courier in the same wave may have accepted at once.
+            # Skip offers that are no longer open: another courier in the same wave may have accepted immediately.
             if event.HasField("offer_made") and event.offer_made.offer.offer_id in queries.offers(self.market):
                 self.answer(event.offer_made.offer, now)
             elif event.offer_made.offer.reservation_offer_id:
@@ -256,7 +256,7 @@ class Simulation:
         self.drive(offer, now)
 
     def _keep_reservations(self, events: list[events_pb.Event], now: int) -> None:
-        """Let couriers reserve every scheduled job that they are offered, and confirm it."""
+        """Have couriers accept and confirm every reservation that they are offered."""
         for event in events:
             if event.HasField("reservation_offered"):
                 offer = event.reservation_offered.offer
@@ -264,15 +264,15 @@ class Simulation:
                 self.decide(Command(AnswerOfferRequest(courier_id=offer.courier_id, answer=answer)), now)
             elif event.HasField("confirmation_requested"):
                 body = event.confirmation_requested
-                with suppress(WrongState):  # the courier's shift has ended
+                with suppress(WrongState):  # The courier's shift has ended.
                     self.decide(Command(ConfirmReservationRequest(courier_id=body.courier_id, job_id=body.job_id)), now)
 
     def begin_reserved(self, offer: offer_pb.Offer, now: int) -> None:
-        """Schedule the courier's progress when their reserved job begins."""
+        """Schedule the courier's progress when their reserved job starts."""
         self.drive(offer, now)
 
     def _expire_remaining_jobs(self) -> None:
-        """Expire the requests that found no courier, so that every job reaches a final state."""
+        """Expire any jobs that are still unmatched, so that every job reaches a final state."""
         while (due := self.market.next_due()) is not None:
             self.decide(Command(commands.CheckDue()), due)
         self.decide(Command(commands.CheckDue(ends_waiting=True)), self.market.time_us)

@@ -45,9 +45,9 @@ FEATURES = (
     "scarcity",
     "progress",
 )
-# A duration is observed as tanh(duration / TIME_SCALE_S).
+# Durations are normalised to tanh(duration / TIME_SCALE_S) in observations.
 TIME_SCALE_S = 1200.0
-# An action of 1 adds this to the cost of a candidate.
+# The cost that an action value of 1 adds to a candidate.
 MAX_EXTRA_COST_S = 600.0
 NO_VALUE_ADVICE = (
     "Choose a measure from the results of a replay. "
@@ -59,14 +59,14 @@ NO_VALUE_ADVICE = (
 
 
 class Objective:
-    """A weighted sum of measures, by their names in the table of results. A measure without a value counts as 0.
+    """A weighted sum of measures, named as in the results table. A measure with no value counts as 0.
 
     Args:
         weights: The weight of each measure.
         results: The results of a replay.
 
     Raises:
-        ExperimentError: A measure has no value in these results.
+        ExperimentError: A weighted measure has no value in ``results``.
     """
 
     def __init__(self, weights: Mapping[str, float], results: Mapping[str, float]) -> None:
@@ -83,7 +83,7 @@ class Objective:
         self._needs_service = len(self._measures) < len(names)
 
     def evaluate(self, record: Record) -> float:
-        """Return the sum up to the record's last event. It reads only the chosen measures."""
+        """Return the weighted sum as of the record's latest event, computing only the selected measures."""
         values = record.service() if self._needs_service else {}
         if self._measures:
             values |= {name: value for name, (_, value) in evaluate_measures(record.reading(), self._measures).items()}
@@ -91,7 +91,7 @@ class Objective:
 
 
 def _suggest_names(name: str, results: Mapping[str, float]) -> str:
-    """Return the names that the user may have meant: known ones, or else measures whose formula has the word."""
+    """Suggest what the user may have meant: similar names or, failing that, measures whose formula has the word."""
     word = name.casefold()
     similar_names = [other for other in results if word in other.casefold()]
     if not similar_names:
@@ -106,20 +106,20 @@ def _suggest_names(name: str, results: Mapping[str, float]) -> str:
 
 
 def compute_results(record: Record) -> dict[str, float]:
-    """Return every measure that has a value, by its name in the table of results."""
+    """Return every measure that has a value, keyed by its name in the results table."""
     values = record.service() | {name: value for name, (_, value) in evaluate_measures(record.reading()).items()}
     return {name: float(value) for name, value in values.items() if value is not None}
 
 
-# --- What an agent sees of a round, and what it changes
+# --- The agent's observations and actions
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RoundView:
-    """The oldest jobs of a round that have candidates, each with its cheapest ones, as a table of slots.
+    """A table of slots containing a round's oldest matchable jobs and the cheapest candidates for each.
 
-    Row i is the job ``jobs[i]``. Edge ``edges[n]`` has the slot ``row[n]``, ``column[n]``. The last column is for
-    leaving the job to a later round.
+    Row i represents job ``jobs[i]``, and edge ``edges[n]`` occupies slot (``row[n]``, ``column[n]``). The last column
+    represents deferring the job to a later round.
     """
 
     round_: Round
@@ -131,7 +131,7 @@ class RoundView:
 
     @classmethod
     def from_round(cls, round_: Round, problem: MatchingProblem, max_jobs: int, max_candidates: int) -> RoundView:
-        """Return the view of at most ``max_jobs`` jobs, each with at most ``max_candidates`` candidates."""
+        """Build a view of up to ``max_jobs`` jobs, each with up to ``max_candidates`` candidates."""
         graph = problem.candidates
         single_job_edges = np.flatnonzero(graph.is_single())
         matchable = np.unique(graph.job[single_job_edges])
@@ -147,7 +147,7 @@ class RoundView:
         return cls(round_=round_, problem=problem, jobs=oldest, edges=edges, row=row, column=rank_in_group(row))
 
     def observe(self, table: Vector, progress: float) -> None:
-        """Write the features into a table of zeros, shape (jobs, candidates + 1, features)."""
+        """Write the features into a zeroed array of shape (jobs, candidates + 1, features)."""
         problem = self.problem
         couriers = self.problem.couriers
         courier = self.problem.candidates.courier[self.edges]
@@ -175,13 +175,13 @@ class RoundView:
             table[: self.jobs.size, -1, FEATURES.index(name)] = values
 
     def find_routes(self, action: Floats) -> list[Route]:
-        """Return the routes with the least cost after an action, shape (jobs, candidates + 1), from -1 to 1."""
+        """Return the cheapest routes after applying an action: a (jobs, candidates + 1) array of values in [-1, 1]."""
         problem = self.problem
         graph = self.problem.candidates
         cost_s = problem.edge_cost_s.copy()
         unmatched_s = problem.unmatched_s.copy()
 
-        # A bundle gets the extra costs of all its jobs. The last row stays 0, for the MISSING that pads bundles.
+        # A bundle incurs the extra costs of all its jobs. The last row stays 0 for the MISSING padding in bundles.
         extra_cost_s = np.zeros((len(problem.jobs) + 1, len(problem.couriers)))
         extra_cost_s[graph.job[self.edges], graph.courier[self.edges]] = (
             MAX_EXTRA_COST_S * action[self.row, self.column]
@@ -200,23 +200,23 @@ def _scale(seconds: Floats) -> Floats:
 
 
 class DispatchEnv(gymnasium.Env[Vector, Vector]):
-    """Replays a scenario, and lets an agent change the costs of each round.
+    """Replays a scenario and lets an agent adjust the costs in each round.
 
-    An action has one number for each of ``jobs`` × (``candidates`` + 1) slots. An observation has the ``features`` of
-    each slot, flattened. Creating the environment replays the scenario once, to learn which measures it has.
+    An action has one value for each of the ``jobs`` × (``candidates`` + 1) slots. An observation is a flat array of
+    every slot's ``features``. The constructor replays the scenario once to find out which measures are available.
 
     Args:
-        build_scenario: Returns the scenario for a seed.
-        reward: The name of a measure, or weights by name. The rewards of an episode add up to its final value.
-        jobs: The most jobs that the agent sees of a round.
-        candidates: The most candidates that it sees of each job.
+        build_scenario: Returns the scenario for a given seed.
+        reward: A measure name, or a mapping of names to weights. An episode's rewards sum to its final value.
+        jobs: The maximum number of jobs that the agent sees per round.
+        candidates: The maximum number of candidates that the agent sees per job.
 
     Attributes:
-        features: The names of the features of a slot, in order.
-        record: The record of the present episode.
+        features: The names of each slot's features, in order.
+        record: The record of the current episode.
 
     Raises:
-        ExperimentError: An argument is invalid, or a replay has no value for a measure of the reward.
+        ExperimentError: An argument is invalid, or the replay produces no value for one of the reward's measures.
     """
 
     features = FEATURES
@@ -244,14 +244,14 @@ class DispatchEnv(gymnasium.Env[Vector, Vector]):
         self.observation_space = gymnasium.spaces.Box(-1.0, 1.0, (slot_count * len(FEATURES),), np.float32)
 
     def reset(self, *, seed: int | None = None, options: dict[str, Any] | None = None) -> tuple[Vector, dict[str, Any]]:
-        """Begin an episode.
+        """Start a new episode.
 
         Args:
-            seed: The seed of the replay, or None to draw one.
-            options: Not used.
+            seed: The replay's seed, or None to choose one at random.
+            options: Unused.
 
         Returns:
-            The first observation, and ``info`` with the seed as ``info["seed"]``.
+            The first observation and an ``info`` dict, with the seed in ``info["seed"]``.
         """
         super().reset(seed=seed, options=options)
         if seed is None:
@@ -265,14 +265,14 @@ class DispatchEnv(gymnasium.Env[Vector, Vector]):
         return self._observe(), {"seed": seed}
 
     def step(self, action: Vector) -> tuple[Vector, float, bool, bool, dict[str, Any]]:
-        """Decide the open round, and replay up to the next.
+        """Apply an action to the current round, and advance the replay to the next round.
 
         Args:
-            action: One number for each slot, flattened. Values beyond -1 and 1 are clipped, and NaN counts as 0.
+            action: A flat array with one value per slot. Values are clipped to [-1, 1], and NaN is treated as 0.
 
         Returns:
-            The observation, the reward, whether the replay is over, False (an episode is never truncated), and
-            ``info``. The last ``info["results"]`` has all measures by name.
+            The observation, the reward, whether the replay has finished, False (episodes are never truncated) and
+            ``info``. On the final step, ``info["results"]`` contains all measures, keyed by name.
 
         Raises:
             gymnasium.error.ResetNeeded: ``reset`` has not been called.
@@ -296,7 +296,7 @@ class DispatchEnv(gymnasium.Env[Vector, Vector]):
         return self._observe(), self._value - previous_value, is_over, False, info
 
     def _advance(self) -> RoundView | None:
-        """Settle rounds until a courier can get an offer. Return that round, or None at the end of the replay."""
+        """Settle rounds until one can produce an offer. Return that round, or None if the replay has finished."""
         for round_ in self._rounds:
             problem = MatchingProblem(round_.problem)
             if not problem.couriers.free_later[problem.candidates.courier].all():

@@ -22,7 +22,7 @@ Role = Literal["client", "courier"]
 
 
 class RecordedAction(BaseModel):
-    """An action.
+    """The base class for recorded actions.
 
     Attributes:
         time: Microseconds since the epoch.
@@ -38,7 +38,7 @@ class RecordedAction(BaseModel):
 
 
 class Quote(RecordedAction):
-    """A client asks for a price. If the trace has the request ``about``, the client accepted it."""
+    """A client's request for a quote. The quote was accepted if the trace contains a request with the ID ``about``."""
 
     action: Literal["quote"] = "quote"
     kind: Literal["ride", "delivery"]
@@ -50,7 +50,7 @@ class Quote(RecordedAction):
 
 
 class Rating(RecordedAction):
-    """The client or the courier of a job rates it."""
+    """A job rating from either the client or the courier."""
 
     action: Literal["rating"] = "rating"
     role: Role
@@ -59,7 +59,7 @@ class Rating(RecordedAction):
 
 
 class Contest(RecordedAction):
-    """A person contests a decision about a job or about their account. ``kind``: the short name of a DecisionKind."""
+    """An appeal against a decision about a job or an account. ``kind`` is the short name of a DecisionKind."""
 
     action: Literal["contest"] = "contest"
     role: Role
@@ -67,19 +67,19 @@ class Contest(RecordedAction):
 
 
 class ReviewRequest(RecordedAction):
-    """An operator asks for a review of an account."""
+    """An operator's request to review an account."""
 
     action: Literal["review_request"] = "review_request"
 
 
 class Opinion(RecordedAction):
-    """A reviewer gives an opinion, ``spent_us`` after claiming the review.
+    """A reviewer's opinion, given ``spent_us`` after they claimed the review.
 
     Attributes:
         role: The role of the person under review.
         kind: The short name of a DecisionKind.
         review_kind: The short name of a ReviewKind.
-        opinions_needed: The number that the review needed when it was opened.
+        opinions_needed: The number of opinions that the review required when it was opened.
     """
 
     action: Literal["opinion"] = "opinion"
@@ -100,13 +100,13 @@ _ACTION: TypeAdapter[Action] = TypeAdapter(Annotated[Action, Field(discriminator
 
 
 def build_actions_table(actions: Sequence[Action]) -> pa.Table:
-    """Return a row for each action."""
+    """Build a table with one row per action."""
     rows = [[getattr(action, name, None) for name in ACTIONS.names] for action in actions]
     return build_table_from_rows(ACTIONS, rows)
 
 
 def parse_actions(table: pa.Table) -> list[Action]:
-    """Return the actions of a table. Raises TraceError that names the first invalid row and column."""
+    """Parse a table of actions. Raise TraceError identifying the first invalid row and column."""
     table_us = table.set_column(ACTIONS.get_field_index("time"), "time", table["time"].cast(pa.int64()))
 
     actions = []

@@ -25,7 +25,7 @@ from load_tests.traces.columns import (
 from load_tests.traces.schema import Tally
 
 Keys = npt.NDArray[np.uint64]
-# By column: the minimum, the maximum, and whether it is a whole number.
+# Maps each column to its minimum, its maximum, and whether its values must be integers.
 Ranges = Mapping[str, tuple[float, float, bool]]
 REQUEST_RANGES = {
     "persons": (0, MAX_PERSONS, True),
@@ -38,9 +38,9 @@ SHIFT_RANGES = {"speed_mps": (MIN_COURIER_SPEED_MPS, MAX_COURIER_SPEED_MPS, Fals
 
 
 class DuplicateIds:
-    """The request ids of all batches so far, as hashes of 64 bits.
+    """Detects duplicate request IDs across batches by remembering their 64-bit hashes.
 
-    The first batch is hashed only when a second one arrives, since most traces have one batch.
+    The first batch is not hashed until a second one arrives, since most traces fit in a single batch.
     """
 
     def __init__(self) -> None:
@@ -48,7 +48,7 @@ class DuplicateIds:
         self._first_batch: pa.ChunkedArray | None = None
 
     def drop(self, ids: pa.ChunkedArray, keep: npt.NDArray[np.bool_], tally: Tally) -> npt.NDArray[np.bool_]:
-        """Return the mask ``keep`` (n,) without rows that repeat an id. Rows without an id remain."""
+        """Return a copy of the mask ``keep`` (shape (n,)) that excludes duplicate IDs. Rows without an ID are kept."""
         rows = np.flatnonzero(keep & ids.is_valid().to_numpy(zero_copy_only=False))
         candidates = ids.take(pa.array(rows))
 
@@ -63,7 +63,7 @@ class DuplicateIds:
         return remaining
 
     def _find_earlier_ids(self, ids: pa.ChunkedArray) -> npt.NDArray[np.bool_]:
-        """Return which ids were in an earlier batch, shape (n,), and remember them for later batches."""
+        """Return a mask (shape (n,)) of the IDs seen in earlier batches, and remember this batch's IDs."""
         if self._first_batch is None:
             self._first_batch = ids
             return np.zeros(len(ids), bool)
@@ -75,7 +75,7 @@ class DuplicateIds:
 
 
 def drop_repeated_shifts(shifts: pa.Table, tally: Tally) -> pa.Table:
-    """Return the shifts that are not within another shift of the same courier. Of equal shifts, the first remains."""
+    """Drop shifts that are contained in another of the same courier's shifts. For exact duplicates, keep the first."""
     couriers = shifts["courier_id"].combine_chunks().dictionary_encode("encode").indices.to_numpy()
     online = shifts["online_time"].cast(pa.int64()).to_numpy()
     offline = shifts["offline_time"].cast(pa.int64()).to_numpy()
@@ -93,12 +93,12 @@ def drop_repeated_shifts(shifts: pa.Table, tally: Tally) -> pa.Table:
 
 
 def find_invalid_shift_values(shifts: pa.Table) -> Iterator[tuple[str, Bools]]:
-    """Yield the rule for each column of SHIFT_RANGES that a table has, with a mask of the rows that break it."""
+    """Yield a (rule, mask of violating rows) pair for each SHIFT_RANGES column in the table."""
     return _find_out_of_range(shifts, SHIFT_RANGES, "must be")
 
 
 def find_invalid_request_values(requests: pa.Table) -> Iterator[tuple[str, Bools]]:
-    """Yield the reason to drop a row for each column of REQUEST_RANGES that a table has, with a mask of these rows."""
+    """Yield a (drop reason, mask of invalid rows) pair for each REQUEST_RANGES column in the table."""
     return _find_out_of_range(requests, REQUEST_RANGES, "is not")
 
 
@@ -118,7 +118,7 @@ def _find_out_of_range(table: pa.Table, ranges: Ranges, verb: str) -> Iterator[t
 
 
 def clear_impossible_amounts(requests: pa.Table, tally: Tally) -> pa.Table:
-    """Return the requests with null for each fare, pay or tip that is negative or too large, and note them."""
+    """Replace negative or implausibly large fares, pay and tips with null, and count them in ``tally``."""
     for name in ("recorded_fare_minor", "recorded_pay_minor", "recorded_tip_minor"):
         amounts = to_minor_units(to_floats(requests[name]), name, tally, per_unit=1)
         requests = requests.set_column(requests.schema.get_field_index(name), name, amounts)
@@ -138,13 +138,13 @@ MAX_TRIP_M = 1_000_000.0
 
 
 def is_too_fast(metres: Floats, places: Floats, duration_us: Ints) -> Bools:
-    """Return a mask of the trips that are faster than MAX_TRIP_SPEED_MPS, so their times must be wrong.
+    """Return a mask of the trips that exceed MAX_TRIP_SPEED_MPS, which means that their times must be wrong.
 
-    Both the great-circle distance and the recorded distance, if known, must be too long.
+    A trip is flagged only if both its great-circle distance and its recorded distance (if known) imply that speed.
 
     Args:
         metres: The recorded distances, shape (n,); NaN or 0 if unknown.
-        places: Latitude and longitude of the pickup, then of the drop-off, shape (n, 4).
+        places: The pickup's latitude and longitude, followed by the drop-off's. Shape (n, 4).
         duration_us: The duration of each trip, shape (n,).
     """
     is_on_earth = np.asarray((np.abs(places) <= np.array([90.0, 180.0, 90.0, 180.0])).all(axis=1))
@@ -156,7 +156,7 @@ def is_too_fast(metres: Floats, places: Floats, duration_us: Ints) -> Bools:
 
 
 def clean_distances(metres: Floats, duration_us: Ints, tally: Tally) -> pa.Array:
-    """Return recorded distances. Distances that are not positive, too long or too fast become null and are noted."""
+    """Replace distances that are non-positive, too long or imply an impossible speed with null, and count them."""
     not_positive = metres <= 0
     too_long = (metres > MAX_TRIP_M) | (metres > MAX_TRIP_SPEED_MPS * duration_us / SECOND)
     tally.note("recorded_distance_m: 0 or negative, ignored", int(not_positive.sum()))

@@ -17,24 +17,24 @@ from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import TIME, Tally
 from services.runtime.progress import ProgressCallback
 
-# The errors of pyarrow for a table that it cannot read. UnicodeDecodeError: for text that is not UTF-8.
+# The exceptions that pyarrow raises for an unreadable table. UnicodeDecodeError covers text that is not UTF-8.
 ARROW_ERRORS = (pa.ArrowException, OSError, UnicodeDecodeError)
 BATCH_ROWS = 65_536
 MISSING_US = np.iinfo(np.int64).min
 MAX_TRIP_US = 12 * 3600 * SECOND
 METRES_PER_MILE = 1609.344
-# The largest load and the longest stay at a stop, as in the contract.
+# The maximum load and service time, matching the API's limits.
 MAX_PERSONS = 100
 MAX_PARCELS = 10_000
 MAX_WEIGHT_GRAMS = 50_000_000
 MAX_SERVICE_S = 14_400
-# The speeds of couriers that a market accepts.
+# The range of courier speeds that a market accepts.
 MIN_COURIER_SPEED_MPS = 0.1
 MAX_COURIER_SPEED_MPS = 60.0
 # The largest plausible amount of money in minor units.
 MAX_AMOUNT_MINOR = 2**31 - 1
 NUMBER = r"^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$"
-# A number with commas between thousands.
+# A number with commas as thousands separators.
 THOUSANDS = r"^[+-]?\d{1,3}(,\d{3})+(\.\d*)?$"
 DOLLARS = r"^([+-]?)\s*\$\s*"
 CURRENCY_OR_SPACE = r"[\p{Sc}\p{Z}'’]|\b[A-Z]{3}\b"
@@ -51,14 +51,14 @@ def read_parquet_batches(
     """Yield the rows of a Parquet file in batches.
 
     Args:
-        path: The file.
-        columns: The columns to read, if the file has them. Names match regardless of case. A column that contains only
-            nulls, and therefore has no type, counts as absent.
-        report: Receives the share of the rows that have been read.
-        time_columns: The columns that must contain times. The others must contain numbers; both may contain text.
+        path: The file to read.
+        columns: The columns to read, if present. Names are matched case-insensitively. A column that contains only
+            nulls, and therefore has no type, is treated as absent.
+        report: Called with the fraction of rows read so far.
+        time_columns: The columns that must contain timestamps. All others must be numeric. Strings are always accepted.
 
     Raises:
-        TraceError: The file cannot be read, or a column occurs twice or has another type.
+        TraceError: The file cannot be read, or a column is duplicated or has the wrong type.
     """
     try:
         with pq.ParquetFile(path) as file:
@@ -89,7 +89,7 @@ def read_parquet_batches(
 
 
 def _check_type(path: Path, field: pa.Field, kinds: Sequence[Callable[[pa.DataType], bool]]) -> None:
-    """Raise TraceError unless the column is text, or its type passes one of the predicates in ``kinds``."""
+    """Raise TraceError unless the column has a string type or satisfies one of the predicates in ``kinds``."""
     value_type = field.type.value_type if pa.types.is_dictionary(field.type) else field.type
     if not any(kind(value_type) for kind in (*kinds, *TEXTS)):
         expected = "times" if kinds is TIMES else "numbers"
@@ -97,12 +97,12 @@ def _check_type(path: Path, field: pa.Field, kinds: Sequence[Callable[[pa.DataTy
 
 
 def _decode_categories(column: pa.Array) -> pa.Array:
-    """Return plain values for a column of categories."""
+    """Decode a dictionary-encoded column to plain values."""
     return column.dictionary_decode() if pa.types.is_dictionary(column.type) else column
 
 
 def read_parquet_names(path: Path) -> set[str]:
-    """Return the column names of a Parquet file in lower case; an empty set for other files."""
+    """Return a Parquet file's column names in lower case, or an empty set if it cannot be read as Parquet."""
     try:
         return {name.lower() for name in pq.read_schema(path).names}
     except ARROW_ERRORS:
@@ -110,7 +110,7 @@ def read_parquet_names(path: Path) -> set[str]:
 
 
 def require_columns(path: Path, table: pa.Table, names: Sequence[str]) -> None:
-    """Raise TraceError if the table lacks one of the columns."""
+    """Raise TraceError if any of the named columns is missing from the table."""
     missing = [name for name in names if name not in table.column_names]
     if missing:
         raise TraceError(
@@ -119,14 +119,14 @@ def require_columns(path: Path, table: pa.Table, names: Sequence[str]) -> None:
 
 
 def to_utc_us(column: pa.ChunkedArray) -> Ints:
-    """Return times as UTC microseconds, MISSING_US for null."""
+    """Convert a timestamp column to UTC microseconds, with MISSING_US for nulls."""
     return np.asarray(column.cast(TIME).cast(pa.int64()).fill_null(MISSING_US), np.int64)
 
 
 def to_floats(column: pa.ChunkedArray) -> Floats:
-    """Return a column as numbers, NaN for null and for text that is not a number. Raises TraceError for other types.
+    """Convert a numeric or string column to floats, with NaN for nulls and unparsable strings.
 
-    Text may have commas between thousands.
+    Strings may use commas as thousands separators. Raises TraceError for any other column type.
     """
     if _is_text(column):
         column = pc.utf8_trim_whitespace(column)
@@ -140,33 +140,33 @@ def to_floats(column: pa.ChunkedArray) -> Floats:
 
 
 def parse_degrees(column: pa.ChunkedArray) -> Floats:
-    """Return a text column of coordinates as ``to_floats`` does. A comma is always a decimal comma."""
+    """Parse a string column of coordinates like ``to_floats``, but treat commas as decimal separators."""
     return to_floats(pc.replace_substring(column, ",", "."))
 
 
 def parse_dollars(column: pa.ChunkedArray) -> Floats:
-    """Return a column of amounts as ``to_floats`` does. Text may begin with a dollar sign."""
+    """Parse a column of amounts like ``to_floats``, but allow a leading dollar sign."""
     if _is_text(column):
         column = pc.replace_substring_regex(pc.utf8_trim_whitespace(column), DOLLARS, r"\1")
     return to_floats(column)
 
 
 def parse_amounts(column: pa.ChunkedArray) -> Floats:
-    """Return amounts as spreadsheets write them, such as "1.234,50 €" or "CHF 12.50"; NaN for other text."""
+    """Parse spreadsheet-style amounts such as "1.234,50 €" or "CHF 12.50". Unparsable strings become NaN."""
     column = pc.replace_substring_regex(column, CURRENCY_OR_SPACE, "")
     with_point = pc.replace_substring(pc.replace_substring(column, ".", ""), ",", ".")
     return to_floats(pc.if_else(pc.match_substring_regex(column, DECIMAL_COMMA), with_point, column))
 
 
 def note_unreadable(column: pa.ChunkedArray, numbers: Floats, name: str, tally: Tally) -> None:
-    """Count the cells whose text is not a number in ``tally``. ``numbers``: the parsed column, NaN where invalid."""
+    """Count non-numeric strings in ``tally``. ``numbers`` is the parsed column, with NaN for invalid cells."""
     if _is_text(column):
         has_text = pc.not_equal(pc.utf8_trim_whitespace(column), "").fill_null(False).to_numpy()
         tally.note(f"{name}: not a number, ignored", int((has_text & np.isnan(numbers)).sum()))
 
 
 def note_unknown_notation(column: pa.ChunkedArray, times_us: Ints, tally: Tally, advice: str = "") -> None:
-    """Count the cells whose text is not a time in ``tally``, with an example. ``times_us``: the parsed column."""
+    """Count unparsable timestamps in ``tally``, quoting an example. ``times_us`` is the parsed column."""
     if not _is_text(column):
         return
 
@@ -184,16 +184,16 @@ def _is_text(column: pa.ChunkedArray) -> bool:
 
 
 def to_whole_numbers(column: pa.ChunkedArray, minimum: int, maximum: int) -> Ints:
-    """Return whole numbers from ``minimum`` to ``maximum``, and ``minimum - 1`` for every other value."""
+    """Convert a column to integers in [``minimum``, ``maximum``], mapping any other value to ``minimum - 1``."""
     numbers = to_floats(column)
     in_range = np.where((numbers >= minimum) & (numbers <= maximum), numbers, minimum - 1)
     return np.where(in_range % 1 == 0, in_range, minimum - 1).astype(np.int64)
 
 
 def parse_persons(column: pa.ChunkedArray, tally: Tally) -> Ints:
-    """Return the number of passengers.
+    """Parse a column of passenger counts.
 
-    Values outside 0 to MAX_PERSONS become 0, which means unknown, and are noted.
+    Values outside the range 0 to MAX_PERSONS become 0 (unknown) and are counted in ``tally``.
     """
     persons = to_whole_numbers(column, 0, MAX_PERSONS)
     has_value = column.is_valid().to_numpy(zero_copy_only=False)
@@ -202,7 +202,7 @@ def parse_persons(column: pa.ChunkedArray, tally: Tally) -> Ints:
 
 
 def get_places(requests: pa.Table) -> Floats:
-    """Return positions, shape (n, 4): latitude and longitude of the pickup, then of the drop-off."""
+    """Return an (n, 4) array with each pickup's latitude and longitude, followed by the drop-off's."""
     return np.column_stack([requests[name].to_numpy() for name in PLACES])
 
 
@@ -216,14 +216,14 @@ def find_valid_rows(rows: int, reasons: Iterable[tuple[str, Any]], tally: Tally)
 
 
 def parse_cents(column: pa.ChunkedArray, name: str, tally: Tally) -> pa.Array:
-    """Return a column of dollars in cents. Unreadable and impossible amounts become null and are noted."""
+    """Convert a column of dollars to cents. Unparsable or impossible amounts become null and are counted."""
     amounts = parse_dollars(column)
     note_unreadable(column, amounts, name, tally)
     return to_minor_units(amounts, name, tally)
 
 
 def to_minor_units(amounts: Floats, name: str, tally: Tally, per_unit: int = 100) -> pa.Array:
-    """Convert amounts such as dollars into cents. NaN becomes null; impossible amounts become null and are noted."""
+    """Convert major currency units to minor units. NaN becomes null, as do impossible amounts, which are counted."""
     with np.errstate(over="ignore", invalid="ignore"):
         units = np.rint(amounts * per_unit)
 
@@ -236,15 +236,15 @@ def to_minor_units(amounts: Floats, name: str, tally: Tally, per_unit: int = 100
 
 
 def to_time_column(times_us: Ints) -> pa.Array:
-    """Return a column of times from UTC microseconds, null for MISSING_US."""
+    """Convert UTC microseconds to a timestamp column, with null for MISSING_US."""
     return pa.array(times_us, mask=times_us == MISSING_US).cast(TIME)
 
 
 def to_microseconds(seconds: pa.ChunkedArray) -> pa.ChunkedArray:
-    """Return a column of seconds as whole microseconds. Null stays null."""
+    """Convert a column of seconds to integer microseconds, preserving nulls."""
     return pc.round(pc.multiply(seconds, SECOND)).cast(pa.int64())
 
 
 def to_nullable_column(values: Floats) -> pa.Array:
-    """Return a column of numbers, null for NaN and infinity."""
+    """Convert floats to an Arrow column, with null for NaN and infinite values."""
     return pa.array(values, mask=~np.isfinite(values))

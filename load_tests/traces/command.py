@@ -156,7 +156,7 @@ def generate(
 
 
 def _read_zone_box(zones: Path, seed: int) -> Box:
-    """Return the box around the zones of a file."""
+    """Return the bounding box of the zones in a file."""
     from load_tests.traces.zones import read_zones
 
     return read_zones(zones, seed).box()

@@ -20,22 +20,22 @@ from load_tests.traces.errors import TraceError, wrap_settings_errors
 from load_tests.traces.schema import REQUESTS, SHIFTS
 from load_tests.traces.time_columns import parse_iso_times
 
-# Columns of amounts in units of the currency, such as "12,50 €", and the columns of the schema that they fill.
+# Maps columns of amounts in major currency units, such as "12,50 €", to the schema columns that they populate.
 AMOUNTS = {name: f"recorded_{name}_minor" for name in ("fare", "pay", "tip")}
-# One column, or several that are joined with spaces, such as a date and a time.
+# A source column, or several to be joined with spaces, such as a date and a time.
 Origin = str | Annotated[list[str], Field(min_length=1)]
 
 
 class Layout(BaseModel):
-    """How to read a CSV file. The defaults describe a file with the columns of the schema.
+    """Describes how to read a CSV file. The defaults suit a file that already uses the schema's column names.
 
     Attributes:
-        time_zone: The zone of times that have none.
-        time_format: A ``strptime`` format for times that are not ISO 8601.
+        time_zone: The time zone for timestamps that do not specify one.
+        time_format: A ``strptime`` format for timestamps that are not in ISO 8601.
         currency: The currency of all amounts.
-        kind: The kind of requests that have none.
-        columns: The file's names of the columns of requests, by name in the schema.
-        shift_columns: The same for the file of shifts.
+        kind: The job kind for requests that do not specify one.
+        columns: Maps the schema's request columns to the file's column names.
+        shift_columns: Maps the schema's shift columns to the column names in the shifts file.
     """
 
     model_config = ConfigDict(extra="forbid", frozen=True)
@@ -71,7 +71,7 @@ class Layout(BaseModel):
         return _require_known_columns(columns, SHIFTS.names)
 
     def parse_times(self, column: pa.ChunkedArray) -> Ints:
-        """Parse a column of times into UTC microseconds; MISSING_US for other text."""
+        """Parse a column of timestamps into UTC microseconds, with MISSING_US for unparsable values."""
         return parse_iso_times(column, self.time_zone, self.time_format)
 
 
@@ -83,12 +83,12 @@ def _require_known_columns(columns: dict[str, Origin], names: list[str]) -> dict
 
 
 def layout_path(path: Path) -> Path:
-    """Return the path of a CSV file's layout."""
+    """Return the path of a CSV file's layout file."""
     return path.with_suffix(".layout.toml")
 
 
 def read_layout(path: Path) -> Layout:
-    """Return the layout of a CSV file, or the default if it has none. Raises TraceError that names the field."""
+    """Read a CSV file's layout, or return the default if there is none. Raise TraceError for an invalid field."""
     file = layout_path(path)
     if not file.exists():
         return Layout()
@@ -98,7 +98,7 @@ def read_layout(path: Path) -> Layout:
 
 
 def find_unread_columns(table: pa.Table, known: Collection[str], origins: Mapping[str, Origin]) -> list[str]:
-    """Return the columns of a batch that have values, but that neither the schema nor a layout names."""
+    """Return the non-empty columns in a batch that neither the schema nor the layout refers to."""
     read = {name for name in known if name not in origins}
     for origin in origins.values():
         read.update(map(normalise_name, list_parts(origin)))
@@ -107,12 +107,12 @@ def find_unread_columns(table: pa.Table, known: Collection[str], origins: Mappin
 
 
 def list_parts(origin: Origin) -> list[str]:
-    """Return the columns of the file that make up one column."""
+    """Return the source columns that make up one schema column."""
     return [origin] if isinstance(origin, str) else origin
 
 
 def rename_columns(path: Path, table: pa.Table, origins: Mapping[str, Origin]) -> pa.Table:
-    """Return a batch of the file with the columns that a layout names. Raises TraceError if the file lacks one."""
+    """Apply a layout's column mapping to a batch. Raise TraceError if a source column is missing."""
     columns = dict(zip(table.column_names, table.columns, strict=True))
     for name, origin in origins.items():
         parts = list_parts(origin)

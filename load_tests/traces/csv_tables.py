@@ -24,14 +24,14 @@ from services.runtime.progress import ProgressCallback
 COMMA_NUMBER = r"^\s*[+-]?\d+,\d+\s*$"
 POINT_NUMBER = r"^\s*[+-]?\d+\.\d+\s*$"
 SUFFIXES = (".csv", ".tsv", ".txt")
-# The number of rows after the header that ``_count_surplus_columns`` looks at.
+# The number of rows after the header that ``_count_surplus_columns`` inspects.
 SAMPLE_ROWS = 20
 MAX_PREAMBLE_LINES = 100
-# Characters of the longest header line.
+# The maximum length of a header line, in characters.
 MAX_HEADER_LENGTH = 1 << 16
-# Bytes parsed at a time; small files get a smaller buffer.
+# The number of bytes to parse at a time. Small files use a smaller buffer.
 BLOCK_BYTES = 1 << 22
-# The longest time to wait for Arrow's threads after reading.
+# The maximum time to wait for Arrow's threads after reading.
 MAX_RELEASE_S = 1.0
 UNCLOSED_QUOTE = 'has a quote (") that is not closed, so the following rows would be lost; remove it or close it'
 
@@ -42,25 +42,25 @@ def is_csv(path: Path) -> bool:
 
 
 def read_csv_names(path: Path) -> list[str]:
-    """Return the names in a CSV file's header, in lower case with underscores for spaces; empty without a header."""
+    """Return a CSV file's column names, lower-cased and with underscores for spaces, or [] if it has no header."""
     header, _ = _read_head(path)
     return [normalise_name(name) for name in header.names] if header else []
 
 
 def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None = None) -> Iterator[pa.Table]:
-    """Yield batches with all columns as text, named as in ``read_csv_names``. Empty cells are null.
+    """Yield batches of string columns, named as in ``read_csv_names``. Empty cells become null.
 
-    The separator may be a comma, semicolon, tab or vertical bar. A column without a name is named by its position.
-    Rows without any value count as empty lines.
+    The separator may be a comma, semicolon, tab or vertical bar. Unnamed columns are named after their position.
+    Rows in which every cell is empty are skipped.
 
     Args:
-        path: The file.
+        path: The file to read.
         report: Called for each batch.
-        tally: Counts the rows that are dropped because they have more or fewer columns than the header.
+        tally: Counts the rows that are dropped for having more or fewer columns than the header.
 
     Raises:
-        TraceError: The file cannot be read, a quote is not closed, or there is no ``tally`` and a row has the wrong
-            number of columns.
+        TraceError: The file cannot be read, it has an unclosed quote, or a row has the wrong number of columns and no
+            ``tally`` was given.
     """
     header, rows = _read_head(path)
     if header is None:
@@ -98,7 +98,7 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
         with path.open("rb") as stream:
             encoding = detect_encoding(stream, needs_mark=True)
 
-        # Decoding can make the text three times as long.
+        # Transcoding to UTF-8 can triple the size of the text.
         block_size = min(BLOCK_BYTES, 3 * path.stat().st_size + 1)
         file = pa_csv.open_csv(
             path,
@@ -106,10 +106,10 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
                 column_names=names,
                 skip_rows=header.end,
                 block_size=block_size,
-                # Rows are numbered only without threads; this reader uses one thread in any case.
+                # Arrow only reports row numbers when threads are disabled, and this reader is single-threaded anyway.
                 use_threads=False,
-                # Decode the text before Arrow parses it: Arrow prints an error for a row with too many columns that is
-                # not valid UTF-8, and for plain "utf8" it decodes nothing.
+                # Decode the text before Arrow parses it. With plain "utf8", Arrow skips decoding, and then prints an
+                # error for any row that has too many columns and is not valid UTF-8.
                 encoding=encoding,
             ),
             parse_options=pa_csv.ParseOptions(
@@ -142,14 +142,14 @@ def read_csv_batches(path: Path, report: ProgressCallback, tally: Tally | None =
 def _ends_with_quote(path: Path) -> bool:
     with path.open("rb") as file:
         file.seek(max(path.stat().st_size - MAX_HEADER_LENGTH, 0))
-        return file.read().rstrip(b"\r\n\0 ").endswith(b'"')  # UTF-16 adds zero bytes.
+        return file.read().rstrip(b"\r\n\0 ").endswith(b'"')  # UTF-16 adds null bytes.
 
 
 def _wait_for_release(callback_ref: Callable[[], object]) -> None:
-    """Wait until Arrow has released a Python callback. ``callback_ref``: a weak reference to that callback.
+    """Wait until Arrow has released a Python callback, given a weak reference to it.
 
-    Arrow may do this in a thread of its own, shortly after the last batch. If Python ended at that moment, the process
-    would abort.
+    Arrow may release it from a background thread shortly after the last batch. If the interpreter were shutting down
+    at that moment, the process would abort.
     """
     deadline = perf_counter() + MAX_RELEASE_S
     while callback_ref() is not None and perf_counter() < deadline:
@@ -163,7 +163,7 @@ def _drop_empty_rows(table: pa.Table) -> pa.Table:
 
 
 def _count_surplus_columns(rows: list[str], separator: str, header_width: int) -> int:
-    """Return how many empty columns all rows have beyond the header, as New York's files of 2013 to 2016 do."""
+    """Count the trailing empty columns that every row has beyond the header, as in New York's 2013 to 2016 files."""
     surplus = {row.count(separator) + 1 - header_width for row in rows}
     if len(surplus) != 1:
         return 0
@@ -175,9 +175,9 @@ def _count_surplus_columns(rows: list[str], separator: str, header_width: int) -
 
 
 def _replace_decimal_commas(table: pa.Table) -> pa.Table:
-    """Replace decimal commas with points. Numbers may have decimal commas if the separator is not a comma.
+    """Replace decimal commas with points. Such commas can occur whenever the separator is not a comma.
 
-    If the table also has decimal points, keep a column whose commas could all be thousands separators, as in 1,234.
+    If the table also uses decimal points, skip any column whose commas could all be thousands separators, as in 1,234.
     """
     has_points = any(pc.any(pc.match_substring_regex(column, POINT_NUMBER)).as_py() for column in table.columns)
 
@@ -205,6 +205,6 @@ def _read_head(path: Path) -> tuple[Header | None, list[str]]:
 
 
 def normalise_name(name: str) -> str:
-    """Return a column's name in lower case, with underscores for spaces."""
+    """Lower-case a column name and replace its spaces with underscores."""
     unquoted = unicodedata.normalize("NFC", name).strip().strip('"').strip()
     return re.sub(r"\s", "_", unquoted.lower())

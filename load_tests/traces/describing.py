@@ -23,13 +23,13 @@ from load_tests.traces.source import TraceSource
 
 # --- Warnings about positions
 
-# South, west, north and east in degrees.
+# A bounding box: south, west, north and east, in degrees.
 Box = tuple[float, float, float, float]
 # Latitude and longitude in degrees.
 Place = tuple[float, float]
 
 MAX_COURIER_DISTANCE_M = 1_000_000.0
-# No market lies south of this latitude, but swapped coordinates of American cities do.
+# No real market is south of this latitude, but American cities appear to be if their coordinates are swapped.
 MIN_MARKET_LATITUDE = -60.0
 
 
@@ -38,8 +38,8 @@ def find_location_warnings(pickups: Floats, shifts: pa.Table, zones: Box | None 
 
     Args:
         pickups: Latitude and longitude, shape (n, 2).
-        shifts: The shifts of the trace.
-        zones: The box around the zones, if there are any.
+        shifts: The trace's shifts.
+        zones: The bounding box of the zones, if there are any.
     """
     if not len(pickups):
         return
@@ -88,7 +88,7 @@ def _distance_m(start: Place, end: Place) -> float:
 
 
 def _format_swap_hint(*misplaced: str) -> str:
-    """Return the hint about swapped coordinates. Without ``misplaced``, it names both requests and couriers."""
+    """Format a hint about swapped coordinates. If ``misplaced`` is empty, it mentions both requests and couriers."""
     names = " or ".join(misplaced or ("requests", "couriers"))
     return f"; latitude and longitude of the {names} seem to be swapped"
 
@@ -104,11 +104,11 @@ AMOUNTS = ("fare", "pay", "tip")
 
 
 def describe(source: TraceSource, zones: Box | None = None) -> dict[str, Any]:
-    """Read the trace to its end and return its description, in seconds, metres and units of the currency.
+    """Read the whole trace and return its summary statistics, in seconds, metres and major currency units.
 
     Args:
-        source: A trace whose batches have not been read.
-        zones: The box around the zones that should contain the requests.
+        source: A trace whose batches have not been consumed yet.
+        zones: The bounding box of the zones that should contain the requests.
     """
     kinds = Counter[str]()
     hours = np.zeros(24, np.int64)
@@ -197,13 +197,13 @@ def describe(source: TraceSource, zones: Box | None = None) -> dict[str, Any]:
 
 
 def _count_non_null(table: pa.Table, *columns: str) -> dict[str, int]:
-    """Return how many rows have a value, for each of the columns that has any."""
+    """Count the non-null values in each column, omitting columns that have none."""
     counts = {name: table.num_rows - table[name].null_count for name in columns}
     return {name: count for name, count in counts.items() if count}
 
 
 def _sum_amounts(table: pa.Table) -> dict[str, int]:
-    """Return the total of each of AMOUNTS that any request records, in minor units."""
+    """Return the total for each of AMOUNTS in minor units, omitting amounts that are never recorded."""
     totals = {name: pc.sum(table[f"recorded_{name}_minor"]).as_py() for name in AMOUNTS}
     return {name: total for name, total in totals.items() if total is not None}
 
@@ -220,7 +220,7 @@ def _seconds_between(start: pa.ChunkedArray, end: pa.ChunkedArray) -> Floats:
 def _count_implausible(table: pa.Table, positions: Floats) -> Counter[str]:
     """Count the trips whose distance or duration is implausible, by reason.
 
-    They remain requests, but travel times are not estimated from them.
+    These trips still count as requests, but are not used to estimate travel times.
     """
     pickup_us = table["recorded_pickup_time"].cast(pa.int64())
     dropoff_us = table["recorded_dropoff_time"].cast(pa.int64())
@@ -236,11 +236,11 @@ def _count_implausible(table: pa.Table, positions: Floats) -> Counter[str]:
         counts[reason] += int((rows & ~skip).sum())
         skip |= rows
 
-    return +counts  # The plus drops counts of 0.
+    return +counts  # Unary plus drops zero counts.
 
 
 def _get_recorded_values(table: pa.Table, currency: str) -> dict[str, Floats]:
-    """Return the recorded values by name, without missing ones."""
+    """Return the non-null recorded values, keyed by label."""
     recorded = {
         "wait for the pickup, s": _seconds_between(table["request_time"], table["recorded_pickup_time"]),
         "wait at the pickup, s": _seconds_between(table["recorded_arrive_time"], table["recorded_pickup_time"]),
@@ -254,7 +254,7 @@ def _get_recorded_values(table: pa.Table, currency: str) -> dict[str, Floats]:
 
 
 def _summarise(values: Floats) -> dict[str, float] | None:
-    """Return count, mean and quantiles."""
+    """Return the count, mean and quantiles, or None if there are no values."""
     if not values.size:
         return None
 

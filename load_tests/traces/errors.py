@@ -22,12 +22,12 @@ class ExperimentError(ValueError):
 
 
 class ClusterError(ExperimentError):
-    """A Ray cluster cannot be used. The message says why, and what to do."""
+    """A Ray cluster cannot be used. The message explains why and how to fix it."""
 
 
 @contextmanager
 def wrap_settings_errors(origin: object) -> Iterator[None]:
-    """Raise a TraceError that names ``origin`` and the fields if the block cannot read or validate a TOML file."""
+    """Convert errors from reading or validating a TOML file into a TraceError that cites ``origin`` and the fields."""
     try:
         yield
     except ValidationError as error:
@@ -36,13 +36,13 @@ def wrap_settings_errors(origin: object) -> Iterator[None]:
             field = ".".join(map(str, problem["loc"]))
             problems.append(f"{field}: {problem['msg']}")
         raise TraceError(f"{origin}: {'; '.join(problems)}") from error
-    except (OSError, ValueError, RecursionError) as error:  # ValueError: not TOML, or a number with too many digits
+    except (OSError, ValueError, RecursionError) as error:  # ValueError: invalid TOML, or a number with too many digits
         raise TraceError(f"{origin}: {error}") from error
 
 
 @contextmanager
 def exit_on_trace_error(*usage_errors: type[Exception]) -> Iterator[None]:
-    """Print an error in the block without a traceback, and exit. Invalid input gives exit code 2."""
+    """Catch expected errors, print them without a traceback and exit. The exit code is 2 for invalid input."""
     invalid_input: tuple[type[Exception], ...] = (TraceError, ExperimentError, *usage_errors)
     with exit_on_error():
         try:

@@ -17,20 +17,20 @@ from load_tests.traces.source import TraceMetadata
 # Monday 2026-01-05, 00:00 UTC.
 START_US = 1_767_571_200 * SECOND
 CENTRE = (50.0, 8.0)
-# One standard deviation of positions in degrees: about a kilometre.
+# The standard deviation of latitude and longitude in degrees, about one kilometre.
 SPREAD = (0.009, 0.014)
 # Half the city's height and width in degrees.
 HALF_SIDE = (0.055, 0.085)
-# Share of requests by hour, in percent: few at night, peaks in the morning and in the evening.
+# The percentage of requests in each hour: low at night, with morning and evening peaks.
 MORNING = (1.6, 1.1, 0.8, 0.6, 0.7, 1.5, 3.1, 5.2, 6.0, 5.2, 4.6, 4.6)
 AFTERNOON = (4.9, 4.9, 4.9, 5.2, 5.7, 6.4, 6.9, 6.6, 5.7, 5.0, 4.4, 4.4)
 HOURLY_SHARES = np.array((*MORNING, *AFTERNOON))
 SHIFT_H = (10.5, 13.5)
 WHOLE_DAY = (0, 24)
 DEFAULT_SEED = 7
-# The most stops between pickup and drop-off.
+# The maximum number of intermediate stops per ride.
 MAX_STOPS = 3
-# The range of the time at such a stop.
+# The range of service times at an intermediate stop.
 STOP_S = (30.0, 180.0)
 
 
@@ -46,12 +46,12 @@ def generate_day(
 
     Args:
         requests: The number of rides.
-        couriers: The number of couriers. Each works one shift of 10.5 to 13.5 hours, most at the busiest times.
+        couriers: The number of couriers. Each works one shift of 10.5 to 13.5 hours, usually covering the peak.
         seed: The random seed.
-        all_day: Let every courier work the whole day.
-        hours: The full hours at which the day begins and ends. Shifts are clipped to them.
-        stops_share: The share of rides with one to MAX_STOPS stops between pickup and drop-off. The other values of
-            the day do not depend on it.
+        all_day: Whether every courier works the whole day.
+        hours: The day's start and end, in whole hours. Shifts are clipped to this range.
+        stops_share: The fraction of rides with 1 to MAX_STOPS intermediate stops. It does not affect any other
+            generated values.
     """
     rng = np.random.default_rng(seed)
     request_us = _draw_request_times(rng, requests, hours)
@@ -114,15 +114,15 @@ def generate_day(
 def generate_days(
     start_us: int, days: int, requests: int, couriers: int, clients: int, hours: tuple[int, int]
 ) -> Trace:
-    """Generate consecutive days, on which the same couriers serve the same clients.
+    """Generate consecutive days with the same couriers and clients.
 
     Args:
-        start_us: The midnight at which the first day begins, in Unix microseconds.
-        days: The number of days. Each has its number as its seed.
-        requests: The number of rides on each day.
-        couriers: The number of couriers. All work for the whole of ``hours``.
-        clients: The number of clients, who order in turn.
-        hours: The full hours at which each day begins and ends.
+        start_us: Midnight at the start of the first day, in Unix microseconds.
+        days: The number of days. Each day is seeded with its index.
+        requests: The number of rides per day.
+        couriers: The number of couriers, all of whom work throughout ``hours``.
+        clients: The number of clients, who take turns to order.
+        hours: Each day's start and end, in whole hours.
     """
     traces = [generate_day(requests, couriers, seed, all_day=True, hours=hours) for seed in range(days)]
     offsets_us = start_us - START_US + np.arange(days) * DAY_US
@@ -147,10 +147,10 @@ def generate_days(
 
 
 def _draw_stops(rng: np.random.Generator, pickup: Floats, dropoff: Floats, share: float) -> pa.Table:
-    """Return intermediate stops for a share of the rides: near the straight line, each of them for a few minutes."""
+    """Generate stops of up to a few minutes for a fraction of the rides, near the line from pickup to drop-off."""
     has_stops = rng.random(len(pickup)) < share
     count = np.where(has_stops, rng.integers(1, MAX_STOPS + 1, len(pickup)), 0)
-    # For each stop: the row of its ride, and its index within that ride.
+    # Compute each stop's ride and its index within that ride.
     ride = np.repeat(np.arange(len(pickup)), count)
     number = np.arange(ride.size) - np.repeat(np.cumsum(count) - count, count)
 
@@ -170,7 +170,7 @@ def _draw_stops(rng: np.random.Generator, pickup: Floats, dropoff: Floats, share
 
 
 def _draw_request_times(rng: np.random.Generator, count: int, hours: tuple[int, int]) -> Ints:
-    """Draw times of requests between two full hours, in microseconds and ascending."""
+    """Draw request times within ``hours``, and return them sorted, in Unix microseconds."""
     shares = HOURLY_SHARES[slice(*hours)]
     times_h = hours[0] + rng.choice(shares.size, count, p=shares / shares.sum()) + rng.uniform(0, 1, count)
     return START_US + np.sort(np.rint(times_h * HOUR_US).astype(np.int64))

@@ -16,21 +16,21 @@ from load_tests.traces.errors import TraceError
 # 2018-01-01T00:00:00Z: minute 0 of every instance's day.
 DAY_START_US = 1_514_764_800 * SECOND
 
-# The largest accepted number of metres or minutes.
+# The upper limit for distances in metres and times in minutes.
 MAX_INSTANCE_NUMBER = 1e9
-# The range of times in minutes. A market plans at most seven days ahead.
+# The valid range of times, in minutes. A market plans at most seven days ahead.
 FIRST_MINUTE = -1_440
 LAST_MINUTE = 8_640
 
 
 def minute_to_us(minute: float) -> int:
-    """Return the market time of a minute of the day."""
+    """Convert a minute of the instance's day to market time, in microseconds."""
     return DAY_START_US + round(minute * MINUTE_US)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MealOrder:
-    """An order. Times in minutes of the day; ``x`` and ``y`` of the drop-off in metres."""
+    """A meal order. Times are in minutes of the day, and ``x`` and ``y`` are the drop-off coordinates in metres."""
 
     name: str
     x: float
@@ -51,7 +51,7 @@ class Restaurant:
 
 @dataclass(frozen=True, slots=True)
 class Shift:
-    """A courier's shift in minutes of the day, and its starting position in metres."""
+    """A courier's shift, with times in minutes of the day and the start position in metres."""
 
     name: str
     x: float
@@ -62,7 +62,7 @@ class Shift:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parameters:
-    """The rules of the instance. Times in minutes, amounts in dollars."""
+    """The parameters of an instance. Times are in minutes and amounts are in dollars."""
 
     metres_per_minute: float
     pickup_service: float
@@ -74,7 +74,7 @@ class Parameters:
 
 @dataclass(frozen=True, slots=True)
 class Instance:
-    """One day. ``restaurants``: by name."""
+    """One day of orders, restaurants and shifts. ``restaurants`` is keyed by name."""
 
     name: str
     orders: tuple[MealOrder, ...]
@@ -83,12 +83,12 @@ class Instance:
     parameters: Parameters
 
     def travel_minutes(self, from_x: float, from_y: float, to_x: float, to_y: float) -> int:
-        """Return the travel time: the straight line at constant speed, rounded up to a minute."""
+        """Return the straight-line travel time at constant speed, rounded up to a whole minute."""
         return math.ceil(math.hypot(to_x - from_x, to_y - from_y) / self.parameters.metres_per_minute)
 
 
 def read_instance(folder: Path) -> Instance:
-    """Read a folder with orders.txt, restaurants.txt, couriers.txt and instance_parameters.txt. Raises TraceError."""
+    """Read an instance from a folder of four text files, raising TraceError if any is missing or invalid."""
     if not folder.is_dir():
         raise TraceError(f"{folder}: not a folder; an MDRP instance is a folder with orders.txt and three more files")
 
@@ -109,21 +109,21 @@ def read_instance(folder: Path) -> Instance:
 
 
 class Row:
-    """One line of a table. Errors name the file, line and column."""
+    """One row of a table, with accessors that report the file, line and column of an invalid value."""
 
     def __init__(self, where: str, values: dict[str, str | None]) -> None:
         self.where = where
         self._values = values
 
     def text(self, column: str) -> str:
-        """Return a cell that is not empty."""
+        """Return a cell's text, raising TraceError if it is missing or empty."""
         value = self._values.get(column)
         if value is None or not value.strip():
             raise TraceError(f"{self.where}: column {column!r} is missing or empty")
         return value.strip()
 
     def number(self, column: str, minimum: float = -MAX_INSTANCE_NUMBER, maximum: float = MAX_INSTANCE_NUMBER) -> float:
-        """Return a number from ``minimum`` to ``maximum``."""
+        """Parse a cell as a number, raising TraceError unless it is between ``minimum`` and ``maximum`` inclusive."""
         text = self.text(column)
         try:
             value = float(text)
@@ -139,12 +139,12 @@ class Row:
         return value
 
     def minute(self, column: str) -> float:
-        """Return a time in minutes of the day."""
+        """Parse a cell as a time in minutes of the day."""
         return self.number(column, FIRST_MINUTE, LAST_MINUTE)
 
 
 def read_rows(path: Path, delimiter: str = "\t") -> list[Row]:
-    """Return the lines of a table after its header. Raises TraceError."""
+    """Return a table's data rows, raising TraceError if the file cannot be read."""
     try:
         with path.open(encoding="utf-8-sig", newline="") as file:
             rows = list(csv.DictReader(file, delimiter=delimiter))
@@ -205,13 +205,13 @@ def _read_parameters(path: Path) -> Parameters:
 
 
 def read_rows_by_name(path: Path, column: str, delimiter: str = "\t") -> dict[str, Row]:
-    """Return the lines of a table by the name in a column. Raises TraceError."""
+    """Return a table's rows keyed by ``column``. Raise TraceError if a key is missing, repeated or contains spaces."""
     rows: dict[str, Row] = {}
     for row in read_rows(path, delimiter):
         name = row.text(column)
         if name in rows:
             raise TraceError(f"{row.where}: {column} {name!r} appears twice")
-        # Spaces separate the columns of solution files.
+        # Solution files are space-separated.
         if len(name.split()) > 1:
             raise TraceError(f"{row.where}: {column} {name!r} must not contain spaces")
         rows[name] = row

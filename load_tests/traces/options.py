@@ -26,7 +26,7 @@ Until = Annotated[str | None, typer.Option(help="Only requests before this time.
 
 
 def build_read_options(zones: Path | None, seed: int, since: str | None, until: str | None) -> ReadOptions:
-    """Return the options of a reader. Exits with code 2 for an invalid time."""
+    """Build ReadOptions from the command-line options, exiting with code 2 if a time is invalid."""
     return ReadOptions(
         zones=zones, seed=seed, since=parse_time_option("--since", since), until=parse_time_option("--until", until)
     )

@@ -22,11 +22,11 @@ from load_tests.traces.source import Format, ReadOptions, TraceMetadata, TraceSo
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 DEFAULT_OPTIONS = ReadOptions()
-# Times that a market can store, with some years left for the last jobs to end.
+# The range of times that a market can store, with a margin of several years for the last jobs to finish.
 MIN_TIME = datetime(1970, 1, 1, tzinfo=UTC)
 MAX_TIME = datetime(2190, 1, 1, tzinfo=UTC)
 YEARS = f"from {MIN_TIME.year} to {MAX_TIME.year - 1}"
-# The first bytes of compressed files: gzip, zip, zstd, bzip2, xz.
+# The magic numbers of gzip, zip, zstd, bzip2 and xz files.
 COMPRESSED = (b"\x1f\x8b", b"PK\x03\x04", b"\x28\xb5\x2f\xfd", b"BZh", b"\xfd7zXZ")
 WORKBOOKS = (".xlsx", ".xlsm", ".xls", ".ods", ".numbers")
 
@@ -57,7 +57,7 @@ class Trace:
 
     @property
     def has_recorded_shifts(self) -> bool:
-        """Whether the trace's own shifts are used; otherwise shifts are drawn from a model."""
+        """Whether replays use the trace's own shifts rather than drawing them from a model."""
         return bool(self.shifts.num_rows) or self.metadata.shifts_recorded
 
     def __repr__(self) -> str:
@@ -67,7 +67,7 @@ class Trace:
         """Return the trace as a stream.
 
         Returns:
-            A stream with all requests in one batch, which can be read once.
+            A single-use stream with all requests in one batch.
         """
         return TraceSource(
             metadata=self.metadata,
@@ -81,7 +81,7 @@ class Trace:
 
 
 def find_format(path: Path, name: str | None = None) -> Format:
-    """Return the format with this name, or the first one that recognises the file. Raises TraceError."""
+    """Look up a format by name, or detect it from the file if ``name`` is None. Raise TraceError if none matches."""
     if path.suffix.lower() in WORKBOOKS:
         raise TraceError(f"{path}: is a workbook; open it, save the sheet as CSV, and pass that file")
 
@@ -114,12 +114,12 @@ def open_trace(
 
     Args:
         path: A file or folder.
-        options: How to read it. Requests outside its time range are counted as dropped. Shifts outside it are ignored.
+        options: The read options. Requests outside the time range count as dropped, and shifts outside it are ignored.
         format_name: The name of one of FORMATS, or None to detect the format.
-        report: Receives the progress while batches are read.
+        report: A progress callback, called as batches are read.
 
     Raises:
-        TraceError: The trace cannot be read. The stream can also raise this later.
+        TraceError: The trace cannot be read. This can also be raised later, while the stream is being consumed.
     """
     if not path.exists():
         raise TraceError(f"{path}: no such file or folder")
@@ -141,10 +141,10 @@ def read_trace(
     format_name: str | None = None,
     report: ProgressCallback = ignore_progress,
 ) -> Trace:
-    """Read a trace into memory. The arguments are those of ``open_trace``.
+    """Read a trace into memory. The arguments are the same as for ``open_trace``.
 
     Returns:
-        The trace. Requests at the same time keep the order of the source.
+        The trace, with requests sorted by time. Ties keep their order in the source.
 
     Raises:
         TraceError: The trace cannot be read.
@@ -166,7 +166,7 @@ def read_trace(
 
 
 def _drop_impossible_times(batches: Iterator[pa.Table], tally: Tally) -> Iterator[pa.Table]:
-    """Yield the requests whose times a market can store."""
+    """Drop requests with times outside the range that a market can store."""
     for table in batches:
         requests = table.filter(_is_storable(table["request_time"]))
         tally.drop(f"request_time is not {YEARS}", table.num_rows - requests.num_rows)
@@ -180,7 +180,7 @@ def _drop_impossible_times(batches: Iterator[pa.Table], tally: Tally) -> Iterato
 
 
 def _read_usable_shifts(read_shifts: Callable[[], pa.Table], options: ReadOptions, tally: Tally) -> pa.Table:
-    """Return the shifts that overlap the options' time range and whose times a market can store, each once."""
+    """Read the shifts, dropping duplicates and those that have invalid times or are outside the time range."""
     table = read_shifts()
     for rule, broken in find_invalid_shift_values(table):
         if broken.any():
@@ -201,7 +201,7 @@ def _read_usable_shifts(read_shifts: Callable[[], pa.Table], options: ReadOption
 
 
 def _read_actions_in_range(read_actions: Callable[[], pa.Table], options: ReadOptions) -> pa.Table:
-    """Return the actions in the options' time range, and all ratings, because they belong to their requests."""
+    """Return the actions within the time range. Ratings are always kept, because they belong to their requests."""
     table = read_actions()
     for compare, limit in ((pc.greater_equal, options.since), (pc.less, options.until)):
         if limit is not None:
@@ -211,20 +211,20 @@ def _read_actions_in_range(read_actions: Callable[[], pa.Table], options: ReadOp
 
 
 def _filter_shifts(shifts: pa.Table, usable: pa.ChunkedArray, problem: str, tally: Tally) -> pa.Table:
-    """Return the usable shifts, and note the others with the problem."""
+    """Return the usable shifts, and count the rest under ``problem`` in ``tally``."""
     remaining = shifts.filter(usable)
     tally.note(f"shifts: {problem}, ignored", shifts.num_rows - remaining.num_rows)
     return remaining
 
 
 def _is_storable(times: pa.ChunkedArray) -> pa.ChunkedArray:
-    """Return whether each time is at least MIN_TIME and before MAX_TIME; false for null."""
+    """Return a mask of the times in [MIN_TIME, MAX_TIME). Nulls map to false."""
     in_range = pc.and_(pc.greater_equal(times, pa.scalar(MIN_TIME, TIME)), pc.less(times, pa.scalar(MAX_TIME, TIME)))
     return pc.fill_null(in_range, False)
 
 
 def _filter_time_range(batches: Iterator[pa.Table], options: ReadOptions, tally: Tally) -> Iterator[pa.Table]:
-    """Yield the requests in the options' time range."""
+    """Drop requests outside the time range in ``options``."""
     for table in batches:
         mask = None
         if options.since is not None:
@@ -240,7 +240,7 @@ def _filter_time_range(batches: Iterator[pa.Table], options: ReadOptions, tally:
 
 
 def _suggest_format(path: Path) -> str:
-    """Return the end of an error message: the most similar format, and the columns that are missing."""
+    """Return an error message suffix that suggests the closest format and lists the missing columns."""
     candidates = {}
     for trace_format in FORMATS:
         names = trace_format.read_column_names(path)
@@ -257,7 +257,7 @@ def _suggest_format(path: Path) -> str:
 
 
 def _find_encoding_problem(path: Path) -> str:
-    """Return why a file cannot be read at all, or an empty string."""
+    """Explain why a file is unreadable in any format, or return an empty string."""
     if not path.is_file():
         return ""
 

@@ -17,9 +17,9 @@ from load_tests.traces.columns import MAX_PARCELS, MAX_SERVICE_S
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import STOPS, build_table_from_rows
 
-# The most stops of a job between pickup and drop-off, as in the contract.
+# The maximum number of intermediate stops per job, matching the API's limit.
 MAX_STOPS = 8
-# Columns of persons or parcels.
+# The columns that count persons or parcels.
 LOADS = ("loaded", "unloaded")
 WINDOW = ("after", "before")
 
@@ -27,14 +27,14 @@ WINDOW = ("after", "before")
 def read_valid_stops(
     read_stops: Callable[[], pa.Table], is_storable: Callable[[pa.ChunkedArray], pa.ChunkedArray]
 ) -> pa.Table:
-    """Read the stops of a trace, and check them.
+    """Read and validate a trace's stops.
 
     Args:
         read_stops: Returns the table of stops.
         is_storable: Returns a mask of the times that a market can store.
 
     Raises:
-        TraceError: A stop is invalid. The message names the request of the first one.
+        TraceError: A stop is invalid. The message includes the request ID of the first invalid stop.
     """
     table = read_stops()
     for problem, invalid in _find_invalid_rows(table, is_storable):
@@ -48,7 +48,7 @@ def read_valid_stops(
 def _find_invalid_rows(
     table: pa.Table, is_storable: Callable[[pa.ChunkedArray], pa.ChunkedArray]
 ) -> Iterator[tuple[str, Any]]:
-    """Yield each reason why rows are invalid, with a mask of these rows."""
+    """Yield a (reason, mask of invalid rows) pair for each validation check."""
     for name in ("latitude", "longitude"):
         yield f"{name} must be a number", ~np.isfinite(table[name].to_numpy())
 
@@ -69,7 +69,7 @@ def _find_invalid_rows(
 
 
 def build_stops_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
-    """Return the stops that clients have ordered between pickup and drop-off, with what happened there."""
+    """Build a table of the jobs' client-ordered intermediate stops and their outcomes."""
     rows = []
     for job in jobs:
         load_kind = get_load_kind(job.kind)
@@ -102,12 +102,12 @@ def build_stops_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
 
 
 def get_service_s(stop: job_pb.JobStop) -> float | None:
-    """Return how long the courier stays at a stop by the order, or None if it does not say."""
+    """Return a stop's ordered service time in seconds, or None if it is not set."""
     return duration_us(stop.service_time) / SECOND if stop.HasField("service_time") else None
 
 
 def build_job_stops(table: pa.Table, kinds: dict[str, types_pb.JobKind.ValueType]) -> dict[str, list[job_pb.Stop]]:
-    """Return the stops of each request as ``Stop`` messages. ``kinds``: the kind of each request, by its id."""
+    """Return each request's stops as ``Stop`` messages. ``kinds`` maps request IDs to job kinds."""
     stops_by_request = defaultdict(list)
     for name in WINDOW:
         table = table.set_column(table.schema.get_field_index(name), name, table[name].cast(pa.int64()))
@@ -136,14 +136,14 @@ def build_job_stops(table: pa.Table, kinds: dict[str, types_pb.JobKind.ValueType
 
 
 def get_load_kind(kind: types_pb.JobKind.ValueType) -> str:
-    """Return the field of ``Load`` that counts the load of this kind of job: persons or parcels."""
+    """Return the ``Load`` field that applies to this job kind: "persons" or "parcels"."""
     return "persons" if kind == types_pb.JOB_KIND_RIDE else "parcels"
 
 
 def compute_pickup_load(stops: Sequence[job_pb.Stop], load_kind: str) -> int:
-    """Return the smallest load at the pickup that covers everything that is unloaded at the stops.
+    """Return the minimum load at the pickup that covers everything unloaded at the stops.
 
-    ``load_kind``: "persons" or "parcels", as ``get_load_kind`` returns it.
+    ``load_kind`` is "persons" or "parcels", as returned by ``get_load_kind``.
     """
     load = 0
     min_load = 0

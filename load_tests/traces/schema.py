@@ -26,22 +26,22 @@ REQUESTS = pa.schema(
         pa.field("kind", pa.string(), nullable=False),
         pa.field("client_id", pa.string(), nullable=False),
         pa.field("request_time", TIME, nullable=False),
-        # Earliest pickup, for scheduled rides and for meals that are not ready.
+        # Earliest pickup, for scheduled rides and meals that are not ready yet.
         pa.field("pickup_after", TIME),
-        # The latest arrival at the pickup. A later one is late, but still happens.
+        # Latest arrival at the pickup. This is a soft limit: a late pickup still goes ahead.
         pa.field("pickup_before", TIME),
         # Earliest drop-off. A courier who arrives earlier waits.
         pa.field("dropoff_after", TIME),
-        # The promised time of the drop-off. A later drop-off is late, but still happens.
+        # Promised drop-off time. This is also a soft limit.
         pa.field("dropoff_before", TIME),
-        # How long the courier stays at each stop, as the order states it.
+        # Service times, as specified in the order.
         pa.field("pickup_service_s", pa.float64()),
         pa.field("dropoff_service_s", pa.float64()),
         pa.field("pickup_latitude", pa.float64(), nullable=False),
         pa.field("pickup_longitude", pa.float64(), nullable=False),
         pa.field("dropoff_latitude", pa.float64(), nullable=False),
         pa.field("dropoff_longitude", pa.float64(), nullable=False),
-        # 0 if unknown: one passenger for a ride, one parcel for a delivery.
+        # 0 if unknown, which is treated as one passenger for a ride or one parcel for a delivery.
         pa.field("persons", pa.int32(), nullable=False),
         pa.field("parcels", pa.int32()),
         pa.field("weight_grams", pa.int32()),
@@ -62,7 +62,7 @@ REQUESTS = pa.schema(
     ]
 )
 
-# The ends of a request's time windows.
+# The columns that define a request's time windows.
 WINDOWS = ("pickup_after", "pickup_before", "dropoff_after", "dropoff_before")
 
 SHIFTS = pa.schema(
@@ -74,13 +74,13 @@ SHIFTS = pa.schema(
         pa.field("longitude", pa.float64(), nullable=False),
         # car, van, motorcycle, bicycle, cargo_bike, foot.
         pa.field("vehicle", pa.string(), nullable=False),
-        # The courier's own speed, and how many parcels or passengers they carry at once. Null: as for the vehicle.
+        # The courier's speed, and their capacity in parcels or passengers. Null means the vehicle's default.
         pa.field("speed_mps", pa.float64()),
         pa.field("capacity", pa.int32()),
     ]
 )
 
-# Offers and their answers. Models of acceptance and answer delays are fitted to them.
+# Recorded offers and answers, used to fit the acceptance and answer delay models.
 OFFERS = pa.schema(
     [
         pa.field("offer_id", pa.string(), nullable=False),
@@ -98,13 +98,13 @@ OFFERS = pa.schema(
     ]
 )
 
-# The stops of requests between pickup and drop-off, in order within each request. Most traces have none.
+# Intermediate stops, in visiting order within each request. Most traces have none.
 STOPS = pa.schema(
     [
         pa.field("request_id", pa.string(), nullable=False),
         pa.field("latitude", pa.float64(), nullable=False),
         pa.field("longitude", pa.float64(), nullable=False),
-        # The time window, and how long the stop takes.
+        # The time window and service time.
         pa.field("after", TIME),
         pa.field("before", TIME),
         pa.field("service_s", pa.float64()),
@@ -117,7 +117,7 @@ STOPS = pa.schema(
     ]
 )
 
-# Quotes, ratings, contests and reviews. ``load_tests.traces.actions`` says which columns each action has.
+# Quotes, ratings, contests and reviews. See ``load_tests.traces.actions`` for the columns that each action uses.
 ACTIONS = pa.schema(
     [
         ("action", pa.string()),
@@ -143,13 +143,13 @@ ACTIONS = pa.schema(
         ("reason_length", pa.int64()),
     ]
 )
-# Columns of numbers that are 0 if they are not given.
+# Numeric columns that default to 0.
 ZEROS = ("persons", "loaded", "unloaded")
 
 
 @dataclass(slots=True)
 class Tally:
-    """Counts rows, dropped rows by reason, and values that were ignored, corrected or estimated."""
+    """Counts of rows read, rows dropped by reason, and values that were ignored, corrected or estimated."""
 
     rows: int = 0
     dropped: Counter[str] = field(default_factory=Counter)
@@ -166,12 +166,12 @@ class Tally:
             self.noted[description] += int(count)
 
     def note_ignored_columns(self, names: Iterable[str], rows: int, table: str = "") -> None:
-        """Name the columns of a file that are not read. ``table``: what the file holds, unless it is requests."""
+        """Note a file's ignored columns. ``table`` is the table name, or empty for the requests table."""
         if listed := ", ".join(names):
             self.note(f"{table}{': ' if table else ''}ignored columns: {listed}", rows)
 
     def lines(self) -> list[str]:
-        """Return a line for each reason and each note, the most frequent first."""
+        """Return one summary line per drop reason, then one per note, most frequent first."""
         dropped = [f"Dropped {count:,}: {reason}" for reason, count in self.dropped.most_common()]
         noted = [f"Noted {count:,}: {note}" for note, count in self.noted.most_common()]
         return dropped + noted
@@ -183,7 +183,7 @@ class Tally:
 
 
 def build_table_from_rows(schema: pa.Schema, rows: Sequence[Sequence[Any]]) -> pa.Table:
-    """Return a table from rows with the schema's first columns, as in ``build_table``. Times are in microseconds."""
+    """Build a table from rows of the schema's leading columns; see ``build_table``. Times are in microseconds."""
     if not rows:
         return build_table(schema, {name: [] for name in schema.names})
 
@@ -192,7 +192,7 @@ def build_table_from_rows(schema: pa.Schema, rows: Sequence[Sequence[Any]]) -> p
 
 
 def build_table(schema: pa.Schema, columns: Mapping[str, Any]) -> pa.Table:
-    """Return a table with the given columns; the others are null, or 0 for those in ZEROS."""
+    """Build a table from the given columns, filling the rest with nulls, or with 0 for the columns in ZEROS."""
     length = len(next(iter(columns.values()))) if columns else 0
 
     arrays = []
@@ -213,6 +213,6 @@ def _cast(values: Any, data_type: pa.DataType) -> pa.Array | pa.ChunkedArray:
         return values if values.type == data_type else values.cast(data_type)
 
     if data_type == TIME:
-        # Microseconds since the epoch become times.
+        # Convert Unix microseconds to timestamps.
         return pa.array(values, pa.int64()).cast(data_type)
     return pa.array(values, data_type)

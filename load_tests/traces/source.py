@@ -13,7 +13,7 @@ import pyarrow as pa
 from load_tests.traces.schema import ACTIONS, OFFERS, SHIFTS, STOPS, Tally
 from services.runtime.progress import ProgressCallback
 
-# Travel in a trace without recorded trips: city traffic, as in the policy "plain".
+# The travel model for traces without recorded trips: city traffic, as in the "plain" policy.
 CIRCUITY = 1.2
 SPEED_MPS = 5.5
 
@@ -33,10 +33,10 @@ class Plane:
 
 @dataclass(frozen=True, slots=True)
 class Judge:
-    """The rules of a benchmark on the globe, as in Ele.me's dispatch competition.
+    """The rules of a benchmark with geographic coordinates, such as Ele.me's dispatch competition.
 
-    Couriers drive ``circuity`` times the straight line on a sphere of ``earth_radius_m``, each at their own speed. A
-    round runs every ``round_s`` seconds. A courier who has set off for a stop goes there; later stops may be reordered.
+    Distances are ``circuity`` times the great-circle distance for ``earth_radius_m``, and speeds vary by courier. A
+    round runs every ``round_s`` seconds. Once a courier sets off for a stop, only the later stops can be reordered.
     """
 
     circuity: float
@@ -49,14 +49,14 @@ class TraceMetadata:
     """The metadata of a trace.
 
     Attributes:
-        source: A sentence about its origin.
-        time_zone: The IANA name of its local time zone; empty if its files name none.
-        instance_set: Whether it is a benchmark instance, in which couriers accept every offer.
-        plane: The travel model of a planar trace. None for positions on the globe.
-        waits_recorded: Whether it records request times as well as pickup times.
-        shifts_recorded: Whether its shifts are complete. If so, no courier works in a trace without shifts; if not,
-            such a trace gets shifts from a model.
-        judge: The rules of its replays, or None.
+        source: A short description of where the trace came from.
+        time_zone: The IANA name of the local time zone, or empty if the files do not specify one.
+        instance_set: Whether the trace is a benchmark instance, in which couriers accept every offer.
+        plane: The travel model of a planar trace, or None if the coordinates are geographic.
+        waits_recorded: Whether request times are recorded as well as pickup times.
+        shifts_recorded: Whether the recorded shifts are complete. If so, a trace without shifts has no couriers;
+            otherwise, its shifts are drawn from a model.
+        judge: The benchmark rules that apply to replays, or None.
     """
 
     name: str
@@ -73,17 +73,17 @@ class TraceMetadata:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReadOptions:
-    """Options of readers.
+    """Options for reading a trace.
 
     Attributes:
         zones: A shapefile, GeoJSON document or table of centroids, for traces with zone numbers instead of positions.
-        seed: The seed for drawing points in these zones.
-        since: Read requests from this time on. It needs a time zone.
-        until: Read requests before this time. It needs a time zone.
-        time_zone: The IANA zone of the local times in a worker's archive, if the archive does not imply one.
-        position_decimals: The decimals of a degree to keep from a worker's archive; 2 is about 1 km.
-        day_first: Whether dates with slashes in a city's records begin with the day; None to detect this from the file.
-        vehicles: The size of the fleet of a PDPTW instance; None for that of the file.
+        seed: The seed for drawing random points in the zones.
+        since: Read only requests at or after this time, which must be timezone-aware.
+        until: Read only requests before this time, which must be timezone-aware.
+        time_zone: The IANA time zone of a worker's archive, if it cannot be inferred from the archive.
+        position_decimals: The number of decimal places to keep in a worker's coordinates; 2 is about 1 km.
+        day_first: Whether slash-separated dates in city records put the day first, or None to detect the order.
+        vehicles: The fleet size for a PDPTW instance, or None to use the one in the file.
     """
 
     zones: Path | None = None
@@ -100,7 +100,7 @@ class ReadOptions:
 class TraceSource:
     """A trace as a stream of requests.
 
-    ``batches`` can be read once; reading them fills ``tally``. Call the functions for the other tables afterwards.
+    ``batches`` can be consumed only once, which fills ``tally``. Read the other tables afterwards.
     """
 
     metadata: TraceMetadata
@@ -117,8 +117,8 @@ class Format(ABC):
 
     Attributes:
         name: The value of --format.
-        title: Its description in lists of formats.
-        mapping: How its columns become those of the schema, for `gig trace formats`.
+        title: A short description for format listings.
+        mapping: How the format's columns map to the trace schema, as shown by `gig trace formats`.
     """
 
     name: str
@@ -127,17 +127,17 @@ class Format(ABC):
 
     @property
     def required_columns(self) -> tuple[str, ...]:
-        """The columns that this format requires; empty if it is not a table."""
+        """The columns that this format requires, or an empty tuple if it is not tabular."""
         return ()
 
     def read_column_names(self, path: Path) -> set[str]:  # noqa: ARG002 - only tables have columns
-        """Return the names of a file's columns in lower case; empty if it is not a table."""
+        """Return a file's lower-case column names, or an empty set if it is not tabular."""
         return set()
 
     @abstractmethod
     def recognises(self, path: Path) -> bool:
-        """Return whether the file or folder seems to have this format."""
+        """Return whether the file or folder appears to be in this format."""
 
     @abstractmethod
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:
-        """Open the trace. Raises TraceError for invalid files, at once or while batches are read."""
+        """Open the trace. An invalid file raises TraceError, either immediately or while batches are being read."""

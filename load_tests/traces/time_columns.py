@@ -25,10 +25,10 @@ from load_tests.traces.schema import Tally
 from services.backoffice.spreadsheets.local_times import DATE, count_dates, parse_time, to_instants, to_iso_date
 
 NO_SUCH_DAY = "the date does not exist"
-# Stop scanning the file when day-first or month-first dates lead by this many.
+# Stop scanning the file once day-first dates outnumber month-first dates by this many, or vice versa.
 DECISIVE_LEAD = 1000
 ADVICE = "state the order with gig trace convert --day-first or --month-first"
-# The formats of a city's times, after their dates are converted to ISO 8601.
+# The timestamp formats in city records, once the date part has been converted to ISO 8601.
 NOTATIONS = (
     "%Y-%m-%d %H:%M:%S",
     "%Y-%m-%dT%H:%M:%S",
@@ -38,11 +38,11 @@ NOTATIONS = (
     "%Y-%m-%d %I:%M %p",
 )
 WITH_DATE = rf"^\s*{DATE}(?P<rest>.*)"
-# Labels of UTC after a time of day.
+# A UTC suffix after a time of day.
 UTC_LABEL = r"(?i)(:\d\d)\s*(UTC|GMT|Z|\+00(:?00)?)$"
-# Names of UTC as a time zone.
+# Time zone names that mean UTC.
 UTC_ZONES = ("UTC", "Etc/UTC", "GMT", "Z", "+00:00")
-# The offsets of New York and Chicago after a time, in hours, as names and as numbers.
+# The named and numeric UTC offset suffixes for New York and Chicago, mapped to hours.
 OFFSETS = {"EDT": -4, "EST": -5, "CDT": -5, "CST": -6} | {
     f"-0{hours}{minutes}": -hours for hours in (4, 5, 6) for minutes in ("", "00", ":00")
 }
@@ -50,18 +50,18 @@ WITH_OFFSET = rf"^(?P<time>.*:\d\d(?:\.\d*)?(?: [AP]M)?)\s*(?P<offset>{'|'.join(
 # A date without a time of day.
 ONLY_DATE = re.compile(r"(\d{8}|\d{4}-[\dW-]{5}|\d\d\.\d\d\.\d{4}) ?[A-Za-z]*")
 FRACTION = r"(:\d\d)\.\d*"
-# Seconds since the epoch have ten digits from 2001 to 2286, and nine before.
+# Unix timestamps in seconds have ten digits from 2001 to 2286, and nine before that.
 EPOCH_SECONDS = r"^\d{9,10}(\.0*)?$"
 
 
 @dataclass(frozen=True, slots=True)
 class LocalTimes:
-    """The two possible readings of local times, as UTC microseconds, shape (n,).
+    """The two possible interpretations of each local time, in UTC microseconds, shape (n,).
 
     Attributes:
-        first: The earlier reading; MISSING_US if there is no time.
-        second: The later reading. It differs only in the hour that occurs twice when daylight saving time ends.
-        no_such_day: The rows that have no time because their date does not exist.
+        first: The earlier instant, or MISSING_US if the time is missing.
+        second: The later instant, which differs only in the repeated hour when daylight saving time ends.
+        no_such_day: A mask of the rows whose time is missing because the date does not exist.
     """
 
     first: Ints
@@ -70,18 +70,18 @@ class LocalTimes:
 
     @property
     def ambiguous(self) -> npt.NDArray[np.bool_]:
-        """A mask of the times in the hour that occurs twice."""
+        """A mask of the times that fall in the repeated hour."""
         return np.asarray(self.first != self.second, np.bool_)
 
 
 @dataclass(frozen=True)
 class DateOrder:
-    """The order of day and month in all dates with slashes of one file.
+    """The order of day and month in a file's slash-separated dates.
 
     Attributes:
-        columns: Reads the file's columns of times from its start.
-        stated: True or False if the user says whether the day comes first.
-        tally: Receives a note on the order that was detected.
+        columns: A callable that reads the file's timestamp columns from the start.
+        stated: Whether the day comes first according to the user, or None to detect the order.
+        tally: Where the detected order is noted.
     """
 
     columns: Callable[[], Iterable[pa.ChunkedArray]]
@@ -90,7 +90,7 @@ class DateOrder:
 
     @cached_property
     def is_day_first(self) -> bool:
-        """Whether the day comes first. A number above 12 must be a day; without one, the month is assumed first."""
+        """Whether the day comes first, inferred from numbers above 12. If there are none, the month comes first."""
         if self.stated is not None:
             return self.stated
 
@@ -101,7 +101,7 @@ class DateOrder:
             counts = count_dates(_count_each_date(column))
             day_first += counts.day_first
             month_first += counts.month_first
-            # The cities write AM and PM. Other notations come from a spreadsheet, which can have either order.
+            # The cities use AM and PM. Any other format was written by a spreadsheet, which may use either order.
             edited = column.filter(pc.invert(pc.match_substring_regex(column, r"[AP]M\b")))
             unclear += count_dates(_count_each_date(edited)).unclear
             if abs(day_first - month_first) >= DECISIVE_LEAD:
@@ -119,7 +119,7 @@ class DateOrder:
 
 
 def _count_each_date(column: pa.ChunkedArray) -> dict[str, int]:
-    """Return how often each date occurs in a column of text."""
+    """Count the occurrences of each date in a string column."""
     dates = pc.struct_field(pc.extract_regex(column, WITH_DATE), "date").drop_null()
     return {row["values"]: row["counts"] for row in dates.value_counts().to_pylist()}
 
@@ -129,16 +129,16 @@ def _is_text(column: pa.ChunkedArray) -> bool:
 
 
 def parse_local_times(column: pa.ChunkedArray, zone: str, order: DateOrder | None = None) -> LocalTimes:
-    """Read a column of local times. Times that daylight saving time skips move past the gap.
+    """Parse a column of local times. Times in a daylight saving gap are moved to the end of the gap.
 
     Args:
-        column: Timestamps, text in one of NOTATIONS, or seconds since the epoch in local time. Fractions of a second
-            in text are ignored.
-        zone: The time zone. Text may end with one of OFFSETS, which overrides it.
-        order: The order of day and month in dates with slashes. Without one, the month comes first.
+        column: Timestamps, strings in one of NOTATIONS, or seconds since the epoch in local time. Fractional seconds
+            in strings are ignored.
+        zone: The time zone. A string can override it by ending in one of OFFSETS.
+        order: The order of day and month in slash-separated dates. Defaults to month first.
 
     Raises:
-        TraceError: The column has another type.
+        TraceError: The column has an unsupported type.
     """
     if not _is_text(column):
         return _localise(_to_naive(column), zone)
@@ -153,7 +153,7 @@ def parse_local_times(column: pa.ChunkedArray, zone: str, order: DateOrder | Non
 
 
 def _to_iso_dates(texts: pa.ChunkedArray, order: DateOrder | None) -> tuple[pa.ChunkedArray, Bools]:
-    """Return the texts with their dates in ISO 8601, and a mask of dates such as 30 February, which become null."""
+    """Convert the date parts to ISO 8601. Also return a mask of impossible dates (30 February), which become null."""
     parts = pc.extract_regex(texts, WITH_DATE)
     dates = pc.struct_field(parts, "date")
     unique_dates = dates.unique().drop_null()
@@ -169,7 +169,7 @@ def _to_iso_dates(texts: pa.ChunkedArray, order: DateOrder | None) -> tuple[pa.C
 
 
 def _apply_offsets(parts: pa.ChunkedArray, fallback: LocalTimes) -> LocalTimes:
-    """Return the times that match WITH_OFFSET, and ``fallback`` in the remaining rows."""
+    """Convert the times that match WITH_OFFSET to UTC, using ``fallback`` for the other rows."""
     local_us = to_utc_us(_to_naive(pc.struct_field(parts, "time")))
     offset_index = pc.index_in(pc.struct_field(parts, "offset"), value_set=pa.array(list(OFFSETS)))
     offset_us = np.array(list(OFFSETS.values()))[offset_index.fill_null(0).to_numpy()] * 3600 * SECOND
@@ -201,7 +201,7 @@ def _to_naive(column: pa.ChunkedArray) -> pa.ChunkedArray:
 
 
 def _parse_texts(texts: pa.ChunkedArray) -> pa.ChunkedArray:
-    """Parse each text with the first notation that fits; null if none does."""
+    """Parse each string with the first matching notation, or as null if none matches."""
     seconds = pc.if_else(pc.match_substring_regex(texts, EPOCH_SECONDS), texts, None).cast(pa.float64())
     times = pc.multiply(seconds, 1e6).cast(pa.int64()).cast(pa.timestamp("us"))
 
@@ -215,9 +215,9 @@ def _parse_texts(texts: pa.ChunkedArray) -> pa.ChunkedArray:
 
 
 def resolve_trip_times(start: LocalTimes, end: LocalTimes) -> tuple[Ints, Ints]:
-    """Return start and end of trips in UTC microseconds. Ambiguous times give the shortest positive duration.
+    """Return trip start and end times in UTC microseconds, resolving ambiguity to the shortest positive duration.
 
-    If no reading gives a positive duration, both times are the first reading.
+    If no combination gives a positive duration, the earlier instant is used for both.
     """
     best_start = start.first.copy()
     best_end = end.first.copy()
@@ -235,21 +235,21 @@ def resolve_trip_times(start: LocalTimes, end: LocalTimes) -> tuple[Ints, Ints]:
 
 
 def resolve_before(times: LocalTimes, limit: Ints) -> Ints:
-    """Return the second reading of each time if it is not after the limit, else the first."""
+    """Resolve each time to its later instant, or to the earlier one if that would be after ``limit``."""
     return np.where(times.second <= limit, times.second, times.first)
 
 
 def parse_iso_times(column: pa.ChunkedArray, zone: ZoneInfo | None = None, notation: str | None = None) -> Ints:
-    """Parse times with a time zone, as ``parse_time`` reads them.
+    """Parse a column of times with ``parse_time`` and convert them to UTC.
 
     Args:
-        column: The times as text.
+        column: The times, as strings.
         zone: The default time zone. A time may end with the zone's abbreviation, such as CEST. Without an
-            abbreviation, an ambiguous time is read as the earlier one.
-        notation: A ``strptime`` format that is also accepted.
+            abbreviation, an ambiguous time resolves to the earlier instant.
+        notation: An additional ``strptime`` format to accept.
 
     Returns:
-        UTC microseconds, shape (n,); MISSING_US for text that is not a time.
+        UTC microseconds, shape (n,), with MISSING_US for invalid times.
     """
     texts = pc.utf8_trim_whitespace(column).fill_null("").to_pylist()
     return np.array([_parse_instant(text, zone, notation) for text in texts], np.int64)

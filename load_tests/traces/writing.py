@@ -24,7 +24,7 @@ from load_tests.traces.formats.parquet import (
 from load_tests.traces.schema import REQUESTS
 from load_tests.traces.source import TraceSource
 
-# Selects rows of a table by the names in a column.
+# A function that selects a table's rows by the IDs in the given column.
 Selection = Callable[[pa.Table, str], pa.Table]
 
 
@@ -34,9 +34,9 @@ def select_all(table: pa.Table, _column: str) -> pa.Table:
 
 
 def build_sampler(share: float, seed: int) -> Selection:
-    """Return a selection of this share of the names: the same names in every table.
+    """Return a selection that samples this fraction of the IDs, consistently across tables.
 
-    With the same seed, a larger share includes every name of a smaller one.
+    For a given seed, a larger sample is a superset of a smaller one.
     """
 
     def select(table: pa.Table, column: str) -> pa.Table:
@@ -48,24 +48,24 @@ def build_sampler(share: float, seed: int) -> Selection:
     return select
 
 
-# The files of a trace.
+# The files that make up a trace.
 FILES = frozenset({METADATA_FILE, REQUEST_FILE, SHIFT_FILE, OFFER_FILE, STOP_FILE, ACTION_FILE})
 
 
 def write_trace(source: TraceSource, out: Path, select: Selection = select_all, *, needs_requests: bool = False) -> int:
-    """Write a trace to a folder. An incomplete folder is removed.
+    """Write a trace to a folder, removing any partial output on failure.
 
     Args:
-        source: A trace whose batches have not been read.
-        out: The folder. An earlier trace in it is replaced.
+        source: A trace whose batches have not been read yet.
+        out: The output folder. Any existing trace in it is replaced.
         select: Selects the rows to write.
-        needs_requests: Refuse to write a trace without requests.
+        needs_requests: Whether to reject a trace without requests.
 
     Returns:
         The number of requests written.
 
     Raises:
-        TraceError: ``out`` is a file or holds other files than a trace, or requests are needed and there are none.
+        TraceError: ``out`` is a file or contains unrelated files, or ``needs_requests`` is set and there are none.
     """
     if out.exists():
         if not out.is_dir():
@@ -101,7 +101,7 @@ def write_trace(source: TraceSource, out: Path, select: Selection = select_all, 
         if out.exists():
             shutil.rmtree(out)
         unfinished.rename(out)
-    except BaseException:  # also if the user interrupts the command
+    except BaseException:  # including KeyboardInterrupt
         shutil.rmtree(unfinished, ignore_errors=True)
         raise
 

@@ -42,12 +42,12 @@ MAX_ZONE_ID = 2**31 - 1
 
 @dataclass(frozen=True, slots=True)
 class ZonePoints:
-    """Points in each zone.
+    """A pool of random points for each zone.
 
     Attributes:
-        ids: Zone numbers, ascending.
-        points: Latitude and longitude, shape (zones, points, 2).
-        repairs: A sentence for each outline that was invalid and has been repaired.
+        ids: The zone numbers, in ascending order.
+        points: Latitudes and longitudes, shape (zones, points, 2).
+        repairs: A message for each invalid boundary that was repaired.
     """
 
     ids: Ints
@@ -55,12 +55,12 @@ class ZonePoints:
     repairs: tuple[str, ...] = ()
 
     def box(self) -> tuple[float, float, float, float]:
-        """Return south, west, north and east of all points, in degrees."""
+        """Return the bounding box of all points as (south, west, north, east), in degrees."""
         flat = self.points.reshape(-1, 2)
         return (*flat.min(axis=0).tolist(), *flat.max(axis=0).tolist())
 
     def find_rows(self, zones: Ints) -> Ints:
-        """Return the row of each zone, or UNKNOWN_ZONE for unknown zones."""
+        """Return each zone's row index, or UNKNOWN_ZONE if it is not found."""
         if not self.ids.size:
             return np.full(zones.size, UNKNOWN_ZONE)
 
@@ -68,24 +68,24 @@ class ZonePoints:
         return np.where(self.ids[index] == zones, index, UNKNOWN_ZONE)
 
     def draw_points(self, rows: Ints, rng: np.random.Generator) -> Floats:
-        """Return a random point in the zone of each row, shape (n, 2)."""
+        """Return a random point from the zone at each row index, shape (n, 2)."""
         return self.points[rows, rng.integers(self.points.shape[1], size=rows.size)]
 
 
-# --- Files of zones
+# --- Zone files
 
-# Names of the column with the zone number in published data.
+# The names that published datasets use for the zone number column.
 ID_NAMES = ("locationid", "location_id", "zone_id", "objectid", "area_numbe", "area_num_1")
 POINTS_PER_ZONE = 256
-# Radius of a zone if only its centroid is known.
+# The radius used when only a zone's centroid is known.
 DEFAULT_RADIUS_M = 400.0
-# The greatest radius that a file may give.
+# The maximum radius accepted from a file.
 MAX_RADIUS_M = 1_000_000.0
-# The largest coordinate in any projection, even one that measures the globe in feet.
+# An upper bound on coordinates in any projection, even a global one in feet.
 MAX_COORDINATE = 1e9
-# The largest shapefile, or the largest total size of an archive's files.
+# The size limit for a shapefile, or for the uncompressed contents of an archive.
 MAX_FILE_BYTES = 256 << 20
-# Without this, pyshp logs the direction of rings, which is irrelevant here.
+# Silence pyshp's messages about ring orientation, which is irrelevant here.
 shapefile.VERBOSE = False
 READ_ERRORS = (
     OSError,
@@ -110,18 +110,18 @@ READ_ERRORS = (
 
 
 def read_zones(path: Path, seed: int) -> ZonePoints:
-    """Read zones, and draw points in each of them.
+    """Read a zones file and sample random points in each zone.
 
     Args:
-        path: Outlines (.shp, .zip, .geojson, .json) or centroids (.csv).
+        path: A file of boundaries (.shp, .zip, .geojson, .json) or centroids (.csv).
         seed: The random seed for the points.
 
     Raises:
-        TraceError: The file is invalid. The message names it, and the zone or feature.
+        TraceError: The file is invalid. The message identifies the file and the zone or feature.
     """
     rng = np.random.default_rng(seed)
 
-    # Errors of read_csv_batches name the file themselves.
+    # Read outside the try block, because errors from read_csv_batches already include the file name.
     centroids = None
     if path.suffix.lower() == ".csv":
         centroids = list(read_csv_batches(path, ignore_progress))
@@ -145,7 +145,7 @@ def read_zones(path: Path, seed: int) -> ZonePoints:
 def draw_zone_points(
     outlines: dict[int, BaseGeometry], rng: np.random.Generator, repairs: tuple[str, ...] = ()
 ) -> ZonePoints:
-    """Draw points in each zone's outline, given in degrees (x is longitude). Raises TraceError if one has no area."""
+    """Sample points in each zone's outline (degrees, with x as longitude). Raise TraceError if a zone has no area."""
     ids = sorted(outlines)
     points = np.empty((len(ids), POINTS_PER_ZONE, 2))
     for row, zone in enumerate(ids):
@@ -157,9 +157,9 @@ def draw_zone_points(
 
 
 def _draw_points_inside(outline: BaseGeometry, rng: np.random.Generator) -> Floats:
-    """Draw uniform points in an outline, shape (POINTS_PER_ZONE, 2): longitude and latitude.
+    """Sample (longitude, latitude) points uniformly within an outline, shape (POINTS_PER_ZONE, 2).
 
-    Points are drawn in the outline's triangles, so a thin outline takes no longer than a square.
+    The outline is triangulated first, so a thin shape takes no longer than a square.
     """
     # Each triangle is a closed ring of four points, whose last point repeats the first.
     corners = shapely.get_coordinates(shapely.constrained_delaunay_triangles(outline)).reshape(-1, 4, 2)[:, :3]
@@ -167,12 +167,12 @@ def _draw_points_inside(outline: BaseGeometry, rng: np.random.Generator) -> Floa
     side_b = corners[:, 2] - corners[:, 0]
     areas = np.abs(side_a[:, 0] * side_b[:, 1] - side_a[:, 1] * side_b[:, 0]) / 2
     corners = corners[areas > 0]
-    if not corners.size:  # Too thin for triangles.
+    if not corners.size:  # Too thin to triangulate.
         return np.repeat(shapely.get_coordinates(shapely.point_on_surface(outline)), POINTS_PER_ZONE, axis=0)
 
     share = areas[areas > 0] / areas.sum()
     triangles = corners[rng.choice(len(corners), POINTS_PER_ZONE, p=share)]
-    # Draw in the parallelogram of two sides, and mirror the points of its outer half into the triangle.
+    # Sample the parallelogram spanned by two sides, then reflect points in its outer half back into the triangle.
     along, across = rng.uniform(size=(2, POINTS_PER_ZONE, 1))
     is_outside = along + across > 1
     along = np.where(is_outside, 1 - along, along)
@@ -186,7 +186,7 @@ def _draw_points_inside(outline: BaseGeometry, rng: np.random.Generator) -> Floa
 def _read_shapefile(path: Path) -> dict[int, BaseGeometry]:
     _check_size(path)
 
-    # The reader warns about wrong lengths in headers, but reads the file correctly.
+    # Suppress warnings about incorrect lengths in headers, because the file is still read correctly.
     with warnings.catch_warnings(action="ignore"), shapefile.Reader(str(path)) as reader:
         names = [str(name).lower() for name, *_ in reader.fields[1:]]
         column = _find_id_column(names)
@@ -221,7 +221,7 @@ def _read_shapefile(path: Path) -> dict[int, BaseGeometry]:
 
 
 def _build_outline(geometry: Mapping[str, Any]) -> BaseGeometry:
-    """Return a GeoJSON geometry as a shape. Shapely builds rings much faster from arrays than from lists."""
+    """Convert a GeoJSON geometry to a Shapely one, using arrays because they are much faster than lists."""
     if geometry["type"] not in ("Polygon", "MultiPolygon"):
         return shape(dict(geometry))
 
@@ -249,7 +249,7 @@ def _check_size(path: Path) -> None:
 
 
 def _read_projection(path: Path) -> str:
-    """Return the text of the .prj file, next to the shapefile or in the same archive; empty without one."""
+    """Read the .prj file next to the shapefile or in its archive, or return an empty string if there is none."""
     if path.suffix.lower() != ".zip":
         projection = path.with_suffix(".prj")
         return projection.read_text("utf-8-sig") if projection.exists() else ""
@@ -264,7 +264,7 @@ def _project(outline: BaseGeometry, to_degrees: Transformer) -> BaseGeometry:
 
 
 def _read_geojson(path: Path) -> tuple[dict[int, BaseGeometry], tuple[str, ...]]:
-    """Return outlines by zone number, and a sentence for each repair. Features without geometry are ignored."""
+    """Return the outlines by zone number, and a message for each repair. Features without a geometry are ignored."""
     try:
         document = read_features(read_document(path))
         if len(document.features) > MAX_ZONES:
@@ -291,7 +291,7 @@ def _read_geojson(path: Path) -> tuple[dict[int, BaseGeometry], tuple[str, ...]]
 
 
 def _parse_zone_numbers(features: list[Feature]) -> Iterator[int]:
-    """Yield the zone number of each feature, from a property or else from the feature's id."""
+    """Yield each feature's zone number from its properties, falling back to the feature ID."""
     for feature in features:
         values = {str(name).lower(): value for name, value in feature.properties.items()}
         name = next((key for key in ID_NAMES if key in values), "")
@@ -305,7 +305,7 @@ def _parse_zone_numbers(features: list[Feature]) -> Iterator[int]:
 
 
 def _parse_zone_number(value: object, where: str, name: str) -> int:
-    """Return a zone number, also from text. Raises TraceError."""
+    """Parse a zone number from a string or a number, raising TraceError if it is invalid."""
     number = -1.0
     if isinstance(value, str | int | float) and not isinstance(value, bool):
         with suppress(ValueError, OverflowError):
@@ -341,7 +341,7 @@ def _find_id_column(names: list[str]) -> int:
 
 
 def _draw_around_centroids(batches: list[pa.Table], rng: np.random.Generator) -> ZonePoints:
-    """Return zones from a table with the columns LocationID, latitude, longitude, and optionally radius_m."""
+    """Sample points around the centroids in a table with LocationID, latitude, longitude and optional radius_m."""
     if not any(batch.num_rows for batch in batches):
         raise TraceError("has no zones")
 

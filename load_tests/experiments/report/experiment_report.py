@@ -22,7 +22,7 @@ from services.audit.report import build_audit_sections, draw_audits, label_audit
 
 
 def build_report_page(experiment: Experiment, findings: Findings) -> Page:
-    """Return the report."""
+    """Build the report page from an experiment's findings."""
     metadata = read_metadata(experiment.trace / METADATA_FILE)
     labels = [variant.label for variant in experiment.variants]
     seeds = experiment.seeds

@@ -12,7 +12,7 @@ from dispatcher.core.money import get_minor_units_per_unit
 from geo.units import Floats
 from load_tests.experiments.report.measure_rows import format_measure
 
-# In a comparison, each colour stands for one policy in every chart.
+# Each policy has the same colour in every chart.
 COLOURS = ("#0072B2", "#D55E00", "#009E73", "#CC79A7", "#E69F00", "#56B4E9", "#F0E442", "#000000")
 PHASES = (
     ("p1_s", "waiting for jobs"),
@@ -24,7 +24,7 @@ POINTS = np.linspace(0, 1, 201)
 
 
 def draw_waits(jobs: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
-    """Draw the distribution of waits, over all seeds."""
+    """Draw the cumulative distribution of wait times, pooled across seeds."""
     figure = _create_figure("minutes from request to pickup", "share of completed jobs")
     for index, label in enumerate(labels):
         values = jobs.filter((pl.col("policy") == label) & pl.col("wait_s").is_not_null())["wait_s"].to_numpy()
@@ -62,7 +62,7 @@ def draw_intervals(differences: pl.DataFrame, labels: Sequence[str]) -> go.Figur
 
 
 def draw_earnings(couriers: pl.DataFrame, labels: Sequence[str], currency: str) -> go.Figure:
-    """Draw the distribution of couriers' earnings for each hour online."""
+    """Draw the distribution of courier earnings per hour online."""
     figure = _create_figure(f"{currency} earned per hour online", "share of hours online")
     work = {label: select_earnings_and_hours(couriers, label) for label in labels}
     hourly = {label: earned / hours / get_minor_units_per_unit(currency) for label, (earned, hours) in work.items()}
@@ -88,7 +88,7 @@ def draw_earnings(couriers: pl.DataFrame, labels: Sequence[str], currency: str) 
 
 
 def draw_lorenz(couriers: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
-    """Draw the share of all earnings that the hours of the lowest-paid couriers bring (Lorenz 1905)."""
+    """Draw the Lorenz curve: cumulative earnings against hours online, lowest-paid couriers first (Lorenz 1905)."""
     figure = _create_figure("share of hours online, lowest-paid couriers first", "share of earnings")
     figure.add_scatter(x=[0, 1], y=[0, 1], name="equal earnings", line={"color": "#999999", "dash": "dot"})
 
@@ -124,7 +124,7 @@ def draw_hours(couriers: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
 
 
 def draw_decisions(results: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
-    """Draw the number of decisions about people, by kind, as means over seeds."""
+    """Draw the number of decisions about people by kind, averaged across seeds."""
     figure = _create_figure("decisions", "")
     decision_rows = results.filter(pl.col("measure").str.starts_with("Decisions: "))
     kinds = decision_rows["measure"].unique(maintain_order=True).to_list()
@@ -142,7 +142,7 @@ def draw_decisions(results: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
 
 
 def draw_pay_changes(earnings: pl.DataFrame, currency: str) -> go.Figure:
-    """Draw the change in each courier's pay, in the order of the table."""
+    """Draw the change in each courier's pay, keeping the table's row order."""
     figure = _create_figure("couriers, sorted by change in pay", f"change in pay, {currency}")
     changes = earnings["difference_minor"] / get_minor_units_per_unit(currency)
     figure.add_bar(x=earnings["courier_id"], y=changes, marker_color=COLOURS[0])
@@ -152,7 +152,7 @@ def draw_pay_changes(earnings: pl.DataFrame, currency: str) -> go.Figure:
 
 
 def draw_side_by_side(recorded: Floats, replayed: Floats, text: str) -> go.Figure:
-    """Draw two distributions. ``text``: the label of the horizontal axis."""
+    """Draw the recorded and predicted cumulative distributions. ``text`` is the x-axis label."""
     figure = _create_figure(text, "share of completed jobs")
     middle = np.linspace(0.01, 0.99, 197)
     for index, (label, values) in enumerate((("recorded", recorded), ("predicted", replayed))):
@@ -162,7 +162,7 @@ def draw_side_by_side(recorded: Floats, replayed: Floats, text: str) -> go.Figur
 
 
 def draw_frontier(points: pl.DataFrame, column: str, text: str) -> go.Figure:
-    """Draw a column against couriers' hourly earnings, and mark the efficient points. ``text``: the column's label."""
+    """Plot hourly earnings against ``column``, highlighting Pareto-efficient points. ``text`` is the x-axis label."""
     figure = _create_figure(text, "earnings per hour online")
     for is_efficient, name, colour in ((False, "other settings", "#999999"), (True, "efficient settings", COLOURS[1])):
         group = points.filter(pl.col("efficient") == is_efficient)
@@ -180,7 +180,7 @@ def draw_frontier(points: pl.DataFrame, column: str, text: str) -> go.Figure:
 
 
 def select_earnings_and_hours(couriers: pl.DataFrame, label: str) -> tuple[Floats, Floats]:
-    """Return the earnings in minor units and the hours online of each courier who was online under a policy."""
+    """Return (earnings in minor units, hours online) for the couriers who were online under a policy."""
     policy_rows = couriers.filter(pl.col("policy") == label)
     online_h = sum((policy_rows[name].to_numpy() for name, _ in PHASES), np.zeros(policy_rows.height)) / 3600
     was_online = online_h > 0
@@ -188,7 +188,7 @@ def select_earnings_and_hours(couriers: pl.DataFrame, label: str) -> tuple[Float
 
 
 def _create_figure(x_title: str, y_title: str) -> go.Figure:
-    figure = go.Figure(layout={"template": "none"})  # the page adds its template
+    figure = go.Figure(layout={"template": "none"})  # the page applies its own template
     figure.update_layout(
         height=340,
         margin={"l": 60, "r": 20, "t": 60, "b": 50},

@@ -58,13 +58,13 @@ TEMPLATE = """
 
 
 def format_headlines(experiment: Experiment, findings: Findings) -> str:
-    """Return a table for each variant beside the baseline, and notes. A star marks an interval that excludes zero."""
+    """Format a table comparing each variant with the baseline, plus notes. A star marks intervals that exclude zero."""
     tables = [format_table(section) for section in build_main_sections(experiment, findings)]
     return "\n\n".join([*tables, "\n".join(_build_notes(experiment, findings, "A star"))])
 
 
 def render_headlines_html(experiment: Experiment, findings: Findings) -> str:
-    """Return the same tables as HTML, and all other measures in an element that the reader can open."""
+    """Render the headline tables as HTML, followed by all measures in a collapsible section."""
     return jinja2.Template(TEMPLATE, autoescape=True).render(
         main=build_main_sections(experiment, findings),
         notes=_build_notes(experiment, findings, "Bold type"),
@@ -73,13 +73,13 @@ def render_headlines_html(experiment: Experiment, findings: Findings) -> str:
 
 
 def format_run_headlines(title: str, results: pa.Table, currency: str) -> str:
-    """Return the headline table of a single run, such as a load test. ``results`` has the schema RESULTS."""
+    """Format the headline table for a single run, such as a load test. ``results`` has the RESULTS schema."""
     section = _build_value_section(title, results.filter(_IS_HEADLINE & pc.field("value").is_valid()), currency)
     return format_table(_without_headings(replace(section, columns=("measure", "value"))))
 
 
 def build_main_sections(experiment: Experiment, findings: Findings) -> list[Section]:
-    """Return the tables of ``build_sections`` with only the headline measures."""
+    """Build the same tables as ``build_sections``, but with only the headline measures."""
     results = findings.results.filter(_IS_HEADLINE & pc.field("value").is_valid())
     main = replace(findings, results=results, differences=findings.differences.filter(_IS_HEADLINE))
     return list(map(_without_headings, build_sections(main, [variant.label for variant in experiment.variants])))
@@ -90,7 +90,7 @@ def _without_headings(section: Section) -> Section:
 
 
 def build_sections(findings: Findings, labels: list[str]) -> list[Section]:
-    """Return a table of differences for each policy, or of values if there is only one policy."""
+    """Build a table comparing each policy with the baseline, or a table of values if there is only one policy."""
     baseline = labels[0]
     if len(labels) == 1:
         return [_build_value_section(baseline, findings.results, findings.currency)]
@@ -130,7 +130,7 @@ def _build_notes(experiment: Experiment, findings: Findings, mark: str) -> list[
 
 
 def format_table(section: Section) -> str:
-    """Return a table whose lines never wrap. The first column is aligned left, and numbers right."""
+    """Format a table as plain text without wrapping. The first column is left-aligned and the rest right-aligned."""
     rows = [Row(section.columns), *section.rows]
     columns = zip(*(row.cells for row in rows), strict=True)
     widths = [max(map(len, column)) for column in columns]

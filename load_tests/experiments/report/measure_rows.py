@@ -24,12 +24,12 @@ def format_measure(key: str) -> str:
 
 
 def build_difference_rows(differences: Iterable[dict[str, Any]], currency: str) -> list[Row]:
-    """Return rows of differences, by family in the catalogue's order."""
+    """Build rows of differences from the baseline, grouped by family in catalogue order."""
     return _group_by_family(differences, lambda row: _to_difference_row(row, currency))
 
 
 def build_value_rows(values: Iterable[dict[str, Any]], currency: str) -> list[Row]:
-    """Return rows of values without a comparison, by family in the catalogue's order."""
+    """Build rows of values for a single policy, grouped by family in catalogue order."""
     return _group_by_family(
         values,
         lambda row: Row(cells=(format_measure(row["measure"]), format_value(row["value"], row["unit"], currency))),
@@ -54,7 +54,7 @@ def _to_difference_row(row: dict[str, Any], currency: str) -> Row:
 
 
 def format_number(value: float | None) -> str:
-    """Format a number with four significant digits and thousands separators."""
+    """Format a number to four significant digits, or from 1,000 upwards as an integer with thousands separators."""
     if value is None:
         return "–"
     if abs(value) < NOISE:

@@ -40,13 +40,13 @@ from services.runtime.settings import Settings, resolve
 # --- The server
 
 CLOCK_FILE = "clock"
-# A preset's time limits suit at least this speed. That is enough for the fast-forward, and gives a visitor 30 s to
-# answer an offer at the watchable speed.
+# A preset's timeouts are scaled for at least this speed, which is enough for the fast-forward and gives a visitor 30 s
+# to answer an offer at WATCHABLE_SPEED.
 MIN_POLICY_SPEED = 5 * WATCHABLE_SPEED
 
 
 def _find_evening(city: City) -> datetime:
-    """Return 18:00 local time on the last Friday, because Manhattan's demand is that of this hour."""
+    """Return 18:00 local time on the previous Friday, which is the hour that Manhattan's demand is modelled on."""
     yesterday = datetime.now(ZoneInfo(city.time_zone or "UTC")) - timedelta(days=1)
     friday = yesterday - timedelta(days=(yesterday.weekday() - calendar.FRIDAY) % 7)
     return friday.replace(hour=18, minute=0, second=0, microsecond=0)
@@ -54,7 +54,7 @@ def _find_evening(city: City) -> datetime:
 
 def _new_clock(file: Path, evening: datetime, speed: float) -> PacedClock:
     """Return a clock that reaches ``evening`` at the end of the warm-up."""
-    file.unlink(missing_ok=True)  # a demo that still runs keeps its own clock
+    file.unlink(missing_ok=True)  # so that a demo that is still running keeps its own clock
     file.write_bytes(struct.pack("q", (int(evening.timestamp()) - WARM_UP_S) * SECOND))
     return PacedClock(SharedClock(file, speed))
 
@@ -62,8 +62,8 @@ def _new_clock(file: Path, evening: datetime, speed: float) -> PacedClock:
 def _new_server(
     folder: Path, city: City, policy: str, evening: datetime, speed: float, http_address: str
 ) -> ServerProcess:
-    """Return a server with a new market. ``policy``: a preset or a TOML file."""
-    city_folder = folder / "demo-city"  # the folder may hold the policy and the zones of a real market
+    """Configure a server with a new market. ``policy`` is a preset name or a TOML file."""
+    city_folder = folder / "demo-city"  # ``folder`` itself may contain a real market's policy and zones
     city_folder.mkdir(parents=True, exist_ok=True)
     market = f"demo-{datetime.now().astimezone():%Y%m%d-%H%M%S}"
     policy = adapt_policy_to_speed(policy, max(speed, MIN_POLICY_SPEED), city_folder, city.name)
@@ -71,16 +71,16 @@ def _new_server(
     flags = ["--market", market, "--time-zone", city.time_zone, "--http-address", http_address]
     flags += prepare_city_flags(city, policy, speed, city_folder / "zones.geojson")
     flags += ["--clock-file", str(folder / CLOCK_FILE), "--clock-start", evening.isoformat(), "--run-prometheus"]
-    # Raise the rate limit, because one operator sets the display names of hundreds of people at the start.
+    # Raise the rate limit, because a single operator sets hundreds of display names at startup.
     flags += ["--calls-per-second", "1000"]
     return ServerProcess(*flags, data_dir=folder, output=folder / "server.log")
 
 
 # --- The command
 
-# The speed and the wall-clock seconds of 90 market minutes, for scripts.
+# The default (speed, wall-clock seconds) for scripts, which covers 90 market minutes.
 QUICK = (90.0, 60.0)
-# The same for people who look at the pages.
+# The same 90 minutes, slow enough for people to follow in a browser.
 WATCHABLE = (WATCHABLE_SPEED, 540.0)
 
 Seconds = Annotated[
@@ -165,7 +165,7 @@ def demo(
 
 
 async def _play(screen: Screen, server: ServerProcess, clock: PacedClock) -> DemoResult | None:
-    """Start the server, and run the demonstration on it. Returns None if interrupted before the start."""
+    """Start the server and run the demo against it. Returns None if interrupted before the demo starts."""
     stop = asyncio.Event()
 
     def end_early() -> None:
@@ -187,7 +187,7 @@ async def _play(screen: Screen, server: ServerProcess, clock: PacedClock) -> Dem
 
 
 def _choose_http_address() -> str:
-    """Return the default HTTP address, or an address with a free port if it is taken."""
+    """Return the default HTTP address, falling back to an ephemeral port if the default is in use."""
     default_address = str(Settings.model_fields["http_address"].default)
     host, _, port = default_address.rpartition(":")
 
@@ -201,7 +201,7 @@ def _choose_http_address() -> str:
 
 
 def _load_manhattan(rng: np.random.Generator) -> City | None:
-    """Return the city of Manhattan, or None if its data is not installed. Only this city needs pyproj."""
+    """Load the Manhattan model, or return None if its data is not installed. Imported lazily, as it needs pyproj."""
     folder = find_data_folder()
     if folder is None:
         return None

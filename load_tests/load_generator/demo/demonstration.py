@@ -37,7 +37,7 @@ from load_tests.simulation.behaviour.population import Population
 
 @dataclass(frozen=True, slots=True)
 class Delay:
-    """Seconds from the earliest allowed pickup to the actual one, over ``jobs`` jobs."""
+    """Pickup delay statistics for ``jobs`` jobs, in seconds from the earliest allowed pickup to the actual pickup."""
 
     jobs: int
     mean_s: float
@@ -46,12 +46,12 @@ class Delay:
 
 @dataclass(slots=True)
 class PickupDelays:
-    """Delays by kind of job, measured from the request, or from the time for which the pickup was wanted."""
+    """Pickup delays by job kind, measured from the order or the requested pickup time, whichever is later."""
 
     _seconds: dict[str, array[float]] = field(default_factory=dict)
 
     def add(self, job: job_pb.Job) -> None:
-        """Add a job; jobs without a pickup do not count."""
+        """Record a job's delay. Jobs that were never picked up are ignored."""
         pickup = job.stops[0]
         if not pickup.HasField("end_time"):
             return
@@ -61,7 +61,7 @@ class PickupDelays:
         self._seconds.setdefault(JOB_KINDS[job.kind], array("f")).append(delay_s)
 
     def summarise(self, kind: str) -> Delay | None:
-        """Return the delays of rides (``ride``) or deliveries (``delivery``), or None without any."""
+        """Return delay statistics for a job kind (``ride`` or ``delivery``), or None if there were no pickups."""
         seconds = np.array(self._seconds.get(kind, ()), np.float64)
         if not seconds.size:
             return None
@@ -71,46 +71,46 @@ class PickupDelays:
 # --- The run
 
 VIEW_EVERY_S = 0.5
-# Market seconds that an empty market needs to fill up. The dashboards and the summary exclude them.
+# Market seconds for an empty market to fill up. The dashboards and the summary exclude this period.
 WARM_UP_S = 1200
 # The fast-forward continues past the warm-up, so that the dashboards have data when the links appear.
 FAST_FORWARD_S = WARM_UP_S + 600
 FAST_FORWARD_SPEED = 100.0
-# Unfinished jobs count with their time but without their pay, so the summary omits this many final market seconds.
+# The summary omits this many market seconds at the end, because unfinished jobs would add time but no pay.
 COOL_DOWN_S = 1800
-# The summary of a short run still covers this many market seconds.
+# The minimum length of the summary window in market seconds, even for a short run.
 MIN_WINDOW_S = 300
 # Share of couriers on bicycles.
 BICYCLE_SHARE = 0.2
-# Share of couriers whose shift ends before the demonstration does.
+# Share of couriers whose shift ends before the demo does.
 LEAVE_SHARE = 0.15
-# Share of couriers on the late shift. Until they come, the others cannot meet the demand, and prices surge.
+# Share of couriers on the late shift. Until they arrive, demand exceeds supply and prices surge.
 LATE_SHARE = 0.3
-# The late shift begins between these shares of the demonstration.
+# The range of start times for the late shift, as fractions of the demo's duration.
 LATE_START = (0.0, 0.15)
-# Up to this speed, people can follow the pages.
+# The highest speed at which people can follow the web pages.
 WATCHABLE_SPEED = 10.0
-# The median of the wall-clock seconds for which couriers then read an offer.
+# The median time that couriers take to read an offer at a watchable speed, in wall-clock seconds.
 READING_S = 2.2
-# The operator who enters the names of people and asks for links.
+# The operator who sets display names and creates links.
 OPERATOR_ID = "demo"
-# Couriers who get their names at the same time.
+# How many couriers' display names are set concurrently.
 NAMING_BATCH_SIZE = 100
-# A tracking link follows the longest of this many new jobs, which leaves time to open it.
+# The tracking link is for the longest of this many recent jobs, so that visitors have time to open it.
 TRACKING_CANDIDATES = 10
 
-# Called with the market and the share of the demonstration that is over.
+# A callback that receives the market view and the demo's progress, from 0 to 1.
 Watcher = Callable[[oversight_pb.MarketView, float], None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DemoSettings:
-    """The settings of a demonstration.
+    """Settings for a demo run.
 
     Attributes:
-        seconds: The wall-clock length at full speed, after any fast-forward.
-        governs: Whether to change the policy halfway, and let some shifts begin late or end early.
-        alone: Whether the demonstration is the market's only traffic.
+        seconds: The wall-clock duration at full speed, excluding any fast-forward.
+        governs: Whether to change the policy halfway through, and have some shifts start late or end early.
+        alone: Whether the demo is the market's only source of traffic.
     """
 
     seconds: float
@@ -123,13 +123,13 @@ class DemoSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DemoResult:
-    """The results of a demonstration, as of ``market``, the last view that was shown.
+    """The results of a demo run, as of the last market view shown (``market``).
 
     Attributes:
         window: The period that the summary and ``delays`` cover.
-        placed: The number of jobs.
+        placed: The number of jobs placed.
         states: Job counts by state, plus "lost" and "doubled" according to the acknowledgement log.
-        feedback_refused: Refused ratings, tips, contests and reviews, counted by error message.
+        feedback_refused: The number of rejected ratings, tips, contests and reviews, by error message.
     """
 
     market: oversight_pb.MarketView
@@ -145,17 +145,17 @@ class DemoResult:
 
 
 class Demonstration:
-    """One run of a city against a server.
+    """A single run of a simulated city against a server.
 
     Args:
         target: The server's gRPC address.
         wallet: Tokens that the server accepts.
-        city: Gives the demand, the homes of couriers and the travel times.
-        plan: The length and the size of the run.
-        watch: Receives the market twice a second.
-        show_link: Receives the name of a web page and a link to it. With it, people also get display names. Only for a
-            server on this machine.
-        show_warm_up: Receives the share of the fast-forward that is over.
+        city: Provides the demand, courier starting points and travel times.
+        plan: The duration and size of the run.
+        watch: Called with the market view twice per second.
+        show_link: Called with each web page's name and link. If set, people are also given display names. Works only
+            with a local server.
+        show_warm_up: Called with the fast-forward's progress, from 0 to 1.
     """
 
     def __init__(
@@ -181,14 +181,14 @@ class Demonstration:
         self._load = LoadScenario(target, wallet, plan.couriers, has_viewers=show_link is not None)
 
     async def run(self, stop: asyncio.Event, clock: PacedClock | None = None) -> DemoResult:
-        """Run until the plan's end.
+        """Run the demo for its planned duration.
 
         Args:
-            stop: Ends the run early when it is set.
-            clock: The server's clock, if this run moves it. The run then starts with a fast-forward.
+            stop: Set this event to end the run early.
+            clock: The server's clock, if this run controls it. In that case, the run starts with a fast-forward.
 
         Raises:
-            CallError: A call has failed, and retries do not help.
+            CallError: A request failed and retrying did not help.
         """
         load = self._load
         seed = self._plan.seed
@@ -247,7 +247,7 @@ class Demonstration:
         placed = len(load.run.acks.placed)
         states = audit.counts()
         if self._plan.alone:
-            # The view also counts jobs whose clients got no response.
+            # Unlike the acknowledgement log, the view includes jobs whose clients never received a response.
             placed = market.jobs_placed
             states = {name: states[name] for name in ("lost", "doubled")} | to_state_counts(market.jobs)
 
@@ -265,7 +265,7 @@ class Demonstration:
         )
 
     async def _set_display_name(self, role: Role, person_id: str) -> None:
-        """Give a person a name that nobody takes for a real one: rider-7 becomes Rider 7."""
+        """Give a person an obviously fictional display name. For example, rider-7 becomes Rider 7."""
         if self._show_link is None or person_id in self._named_ids:
             return
 
@@ -275,7 +275,7 @@ class Demonstration:
         await self._load.people.operator(OPERATOR_ID).call(request)
 
     async def _name_client(self, client_id: str) -> None:
-        # In a faster market, the call would delay the order by minutes.
+        # At higher speeds, the extra request would delay the order by minutes of market time.
         if self._speed <= WATCHABLE_SPEED:
             await self._set_display_name(Role.CLIENT, client_id)
 
@@ -286,7 +286,7 @@ class Demonstration:
             await asyncio.gather(*(self._set_display_name(Role.COURIER, f"courier-{number}") for number in batch))
 
     async def _show_links(self) -> None:
-        """Show the links to the pages. Then drive the visitor's car and renew the tracking link, until cancelled."""
+        """Show the web page links, then drive the visitor's car and renew the tracking link until cancelled."""
         if self._show_link is None:
             return
 
@@ -294,12 +294,12 @@ class Demonstration:
         await load.clock.sleep_until(self._start_s)
 
         operator = load.people.operator(OPERATOR_ID)
-        # An invitation works once, so each link needs its own.
+        # Invitations are single-use, so each link needs its own.
         for page, query in (("The desk", ""), ("The dashboards", "?tab=measures")):
             invitation = await operator.invite("you", ["operator", "reviewer"])
             self._show_link(page, invitation.link.replace("#", f"{query}#"))
 
-        # A browser stores a courier's work under their ID, so each run needs a new one.
+        # Browsers store a courier's work under the courier's ID, so each run needs a new ID.
         courier_id = f"visitor-{secrets.randbelow(10_000)}"
         await self._set_display_name(Role.COURIER, courier_id)
         (home,) = self._city.homes(np.random.default_rng(self._plan.seed), 1)
@@ -311,7 +311,7 @@ class Demonstration:
         await load.run_until(self._show_tracking_links(self._show_link), car.run(load.clock))
 
     async def _show_tracking_links(self, show_link: Callable[[str, str], None]) -> None:
-        """Show a new tracking link whenever the last one's job has ended, until cancelled."""
+        """Show a new tracking link each time the previously tracked job ends, until cancelled."""
         load = self._load
         operator = load.people.operator(OPERATOR_ID)
         while True:
@@ -326,7 +326,7 @@ class Demonstration:
                 pass
 
     async def _change_pay(self) -> None:
-        """Change the tariffs halfway through the demonstration."""
+        """Change the pay tariffs halfway through the demo."""
         plan = self._plan
         clock = self._load.clock
         if not plan.governs:
@@ -343,7 +343,7 @@ class Demonstration:
         await operator.set_policy(policy)
 
     def _draw_shifts(self, rng: np.random.Generator) -> Sequence[Shift]:
-        """Return everyone's shift; some begin late in the first half, and some end early in the second."""
+        """Draw a shift for each courier. Some start late in the demo's first half, and some end early in its second."""
         plan = self._plan
         length_s = plan.seconds * self._speed
         late_rng = np.random.default_rng([plan.seed, 3_000_000])
@@ -375,7 +375,7 @@ class Demonstration:
         return shifts
 
     async def _show(self, stop: asyncio.Event) -> None:
-        """Wait for the fast-forward, then pass the market to the watcher until the plan ends or ``stop`` is set."""
+        """Wait for the fast-forward, then send market views to the watcher until the demo ends or ``stop`` is set."""
         clock = self._load.clock
         while clock.seconds() < self._start_s and not stop.is_set():
             self._show_warm_up(clock.seconds() / self._start_s)

@@ -23,19 +23,19 @@ T = TypeVar("T")
 CONTEST_SHARE = 0.5
 # The share of decisions that reviewers overturn.
 OVERTURN_SHARE = 0.4
-# Of the accounts that reviewers do not clear, this share is restricted; the others are watched.
+# The share of upheld standing reviews that restrict the account. The rest put it on watch.
 RESTRICT_SHARE = 0.8
-# The range of market seconds until a person reacts.
+# The range of reaction times, in market seconds.
 REACTION_DELAY_S = (5.0, 60.0)
 REVIEWERS = ("reviewer-1", "reviewer-2", "reviewer-3")
 # Wall-clock seconds between polls of the review queue.
 REVIEW_EVERY_S = 0.5
-# The range of market seconds to read a review.
+# The range of times that a reviewer takes to read a case, in market seconds.
 READING_S = (30.0, 240.0)
 
 
 class Disputes:
-    """Couriers who contest decisions, and the reviewers. ``calls``: those that wait for a response."""
+    """Simulates couriers who contest decisions, and their reviewers. ``calls`` contains the in-flight requests."""
 
     def __init__(self, people: People, run: RunContext, rng: np.random.Generator) -> None:
         self._people = people
@@ -46,25 +46,25 @@ class Disputes:
         self.calls: set[Awaitable[object]] = set()
 
     def on_rated(self, job: job_pb.Job, stars: int) -> None:
-        """Let a courier contest a bad rating."""
+        """Schedule a contest for a random share of bad ratings."""
         if stars <= 2 and self._rng.random() < CONTEST_SHARE:
             start_task(self._contest(self._people.courier(job.courier_id), job.job_id), self._tasks)
 
     def on_standing_decision(self, decision_id: str, courier_id: str) -> None:
-        """Let a courier contest a decision about their account."""
+        """Schedule a contest for a random share of decisions about a courier's standing."""
         if self._rng.random() < CONTEST_SHARE:
             start_task(self._contest_standing(decision_id, courier_id), self._tasks)
 
     async def stop(self) -> None:
-        """Stop all contests that are still to come."""
+        """Cancel all pending contests."""
         await end_tasks(self._tasks)
 
     async def decide_reviews(self) -> None:
-        """Let reviewers claim, read and decide reviews, until cancelled."""
+        """Run the reviewers, who claim, read and decide reviews until cancelled."""
         await asyncio.gather(*(self._review(name) for name in REVIEWERS))
 
     async def _contest(self, courier: AsyncCourierClient, job_id: str) -> None:
-        """Contest the latest decision about a rating of this job, once the rating can no longer be hidden."""
+        """Contest the latest score decision for this job, after waiting until its rating can no longer be hidden."""
         window_s = self._run.population.policy.ratings.window.seconds
         await self._clock.sleep_until(self._clock.seconds() + window_s + max(REACTION_DELAY_S))
 
@@ -114,7 +114,7 @@ class Disputes:
             await self._attempt(reviewer.call(decision), expected=True)
 
     async def _attempt(self, call: Awaitable[T], *, expected: bool = False) -> T | None:
-        """Return the response, or None for a refusal. ``expected``: do not count the refusal as a failure."""
+        """Return the response, or None if the request fails. The failure is counted unless it is ``expected``."""
         self.calls.add(call)
         try:
             return await call

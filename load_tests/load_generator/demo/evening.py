@@ -13,7 +13,7 @@ from dispatcher.measures.units import format_value
 from services.cli.stored_log import apply_log
 from services.runtime.settings import Settings
 
-# A line of the summary for each of these measures. Braces hold the keys of its values.
+# A summary line template for each measure. The placeholders are the keys of the measure's values.
 SENTENCES = {
     "hourly_earnings_online": "Earned {mean} online, without tips",
     "unpaid_time": "Unpaid time: {all} of the time online",
@@ -25,7 +25,7 @@ SENTENCES = {
 
 
 async def measure_evening(settings: Settings, window: Window) -> Reading:
-    """Return the measures for a window of the log that the settings specify."""
+    """Compute the measures over a window of the event log specified by ``settings``."""
     measures = Measures(window=window)
     await apply_log(measures.apply, None, settings, "measuring")
     measures.advance_to(measures.records.now_us)
@@ -33,13 +33,13 @@ async def measure_evening(settings: Settings, window: Window) -> Reading:
 
 
 def summarise_evening(reading: Reading, zone: tzinfo) -> dict[str, Any]:
-    """Return the window, and the values of each measure by its slug, for ``--json``."""
+    """Return the window and each measure's values, keyed by slug, for ``--json`` output."""
     values = {slug: MEASURES[slug].value(reading) for slug in SENTENCES}
     return {"window": serialise_window(reading.window, zone), **values}
 
 
 def describe_evening(reading: Reading) -> Iterator[str]:
-    """Yield a line for each measure."""
+    """Yield a summary line for each measure that has enough data."""
     currency = reading.records.policy.currency
     for slug, sentence in SENTENCES.items():
         measure = MEASURES[slug]

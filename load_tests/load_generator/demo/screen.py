@@ -56,7 +56,7 @@ OFFER_STATES = {
     "withdrawn": "red",
     "taken": "blue",
 }
-# The glossary's terms for the states of couriers.
+# Display labels for courier states, using the glossary's terms.
 COURIER_LABELS = {
     "free": "waiting for jobs",
     "to_pickup": "en route to pickup",
@@ -66,7 +66,7 @@ COURIER_LABELS = {
 
 
 def render(market: oversight_pb.MarketView, title: str, share: float) -> RenderableType:
-    """Return one frame. ``share``: how much of the demonstration is over."""
+    """Render one frame of the live view. ``share`` is the fraction of the demo that has elapsed."""
     clock = f"{_format_clock(market)}, speed up to ×{market.clock_speed:g}"
     head = Table.grid(expand=False)
     head.add_column(width=WIDTH - len(clock) - 1, no_wrap=True)
@@ -101,7 +101,7 @@ def _get_zone(market: oversight_pb.MarketView) -> ZoneInfo:
 
 
 def format_line(market: oversight_pb.MarketView) -> str:
-    """Return the state of the market in one line, for output that is not a terminal."""
+    """Format the market's state as a single line, for use when the output is not a terminal."""
     jobs = to_state_counts(market.jobs)
     in_progress = sum(jobs.get(state, 0) for state in ("offered", "assigned", "at_pickup", "picked_up"))
     return (
@@ -111,7 +111,7 @@ def format_line(market: oversight_pb.MarketView) -> str:
 
 
 def format_amount(amount: types_pb.Money) -> str:
-    """Return an amount with its currency sign; a dash before any money was paid."""
+    """Format an amount with its currency symbol, or return a dash if nothing has been paid yet."""
     if not amount.currency_code:
         return "–"
     return money_text(amount.minor_units, amount.currency_code)
@@ -140,7 +140,7 @@ def _render_states(
 
 
 def _render_totals(market: oversight_pb.MarketView) -> Table:
-    """Return waits, the last matching round and money, one line each."""
+    """Render the wait times, the last matching round and the money totals, one per line."""
     last = market.last_round
     rows = {
         "All jobs: request to accept": _format_waits(market.wait_for_accept),
@@ -168,15 +168,15 @@ def _format_span(duration: Duration) -> str:
 
 # --- The summary
 
-# If a larger share of requests gets no response, the summary says that the machine is too slow.
+# If more than this fraction of requests go unanswered, the summary warns that the machine is too slow.
 MAX_NO_RESPONSE_SHARE = 0.02
-# If a larger share of jobs is unfinished, the summary omits earnings, which would be far too low.
+# If more than this fraction of jobs are unfinished, the summary omits earnings, which would be far too low.
 MAX_UNFINISHED_SHARE = 0.2
 WITH_COURIER = ("assigned", "at_pickup", "picked_up")
 
 
 def summarise_demo(result: DemoResult, reading: Reading, city: City) -> dict[str, Any]:
-    """Return the summary as data, for ``--json``. Only ``couriers`` is limited to the summary's window."""
+    """Build the summary for ``--json``. Only the ``couriers`` entry is restricted to the reporting window."""
     market = result.market
     states = result.states
     placed = result.placed
@@ -236,7 +236,7 @@ def _summarise_eta(error: oversight_pb.TimeError) -> dict[str, float | None]:
 
 
 def describe_result(result: DemoResult, reading: Reading, summary: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the summary as pairs of a heading and a sentence. An empty heading continues the previous section."""
+    """Yield the summary as (heading, sentence) pairs. An empty heading continues the previous section."""
     placed = sum(reading.records.jobs_placed.values())
     ended = reading.records.jobs_ended
     unserved = ended["cancelled"] + ended["expired"] + ended["failed"]
@@ -268,7 +268,7 @@ def _describe_delay(kind: str, since: str, delay: Delay | None) -> Iterator[tupl
 
 
 def _describe_problems(result: DemoResult) -> Iterator[tuple[str, str]]:
-    """Yield whether the machine was too slow, and each reason why the server refused a request or a message."""
+    """Yield a warning if the machine was too slow, followed by the server's rejections grouped by reason."""
     heading = "Problems"
     if result.acks.without_response > MAX_NO_RESPONSE_SHARE * result.acks.requested:
         requests = pluralise(result.acks.without_response, "request")
@@ -291,14 +291,14 @@ def _format_seconds(seconds: float) -> str:
 
 # --- Printing
 
-# Seconds between two lines, if the output is not a terminal.
+# Seconds between status lines when the output is not a terminal.
 LINE_EVERY_S = 5.0
-# Characters of the name of a page, before its link.
+# Width in characters of the page name that precedes each link.
 PAGE_WIDTH = 16
 
 
 class Screen:
-    """Runs a demonstration, and shows it as a live view or, without a terminal, as a line every few seconds."""
+    """Runs the demo and shows a live view, or prints a status line every few seconds if there is no terminal."""
 
     def __init__(self, console: Console, city: City, plan: DemoSettings) -> None:
         self.console = console
@@ -311,7 +311,7 @@ class Screen:
         self.console.print(f"{page:{PAGE_WIDTH}}  [link={link}]{link}[/link]", soft_wrap=True, highlight=False)
 
     async def play(self, target: str, wallet: Wallet, clock: PacedClock, stop: asyncio.Event) -> DemoResult:
-        """Run the demonstration until its end, or until ``stop`` is set."""
+        """Run the demo until it finishes or ``stop`` is set."""
         demonstration = Demonstration(
             target, wallet, self._city, self._plan, self._show, self._show_link, self._show_warm_up
         )
@@ -341,7 +341,7 @@ class Screen:
 def print_summary(
     console: Console, city: City, result: DemoResult, reading: Reading, summary: Mapping[str, Any]
 ) -> None:
-    """Print the summary, and commands to try next."""
+    """Print the summary and suggest commands to try next."""
     start = format_time(result.window.start_us, _get_zone(result.market))
     end = format_time(result.window.end_us, _get_zone(result.market))
     console.print(f"\n[bold]{city.name}[/bold], jobs placed from {start} to {end}", highlight=False)

@@ -1,4 +1,4 @@
-"""Drive the car of the courier whom the demo's visitor plays. Answers and reports come from the courier page."""
+"""Drive the car for a demo visitor who plays a courier. The visitor answers offers and reports progress by hand."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ def add_car_to_link(invitation: str, start: CityPoint) -> str:
 
 
 class VisitorCar:
-    """Drives to the courier's next stop, and ends the shift of an absent visitor so that jobs do not wait for them.
+    """Drives to the courier's next stop, and takes an absent visitor offline so that they do not hold up jobs.
 
-    It polls with unary RPCs, because a courier has only one stream and the page needs it.
+    It polls with unary RPCs, because each courier is limited to one stream and the courier page is using it.
     """
 
     def __init__(self, courier: AsyncCourierClient, city: Traffic) -> None:
@@ -39,13 +39,13 @@ class VisitorCar:
     async def run(self, clock: MarketClock) -> None:
         """Drive until cancelled."""
         while True:
-            # Requests fail before the first shift, and whenever the visitor ends one in the middle of a step.
+            # Requests fail before the first shift starts, and whenever the visitor goes offline mid-step.
             with suppress(CallError):
                 await self.step(clock, clock.seconds())
             await asyncio.sleep(STEP_S)
 
     async def step(self, clock: MarketClock, now_s: float) -> None:
-        """Report where the car is at a market second, if the courier is online."""
+        """Report the car's position at ``now_s`` (in market seconds) if the courier is online."""
         work = await self._courier.state()
         missed_offer = not work.jobs and 0 < self._offer_expires_us <= clock.to_unix_us(now_s)
         self._offer_expires_us = timestamp_us(work.offer.expire_time)

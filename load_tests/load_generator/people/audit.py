@@ -20,24 +20,24 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import oversight_service_pb2 as oversight_pb
 
 QUOTED_ID = re.compile(r" '[^']*'")
-# The states of jobs that have not ended.
+# Non-terminal job states.
 LIVE_STATES = ("scheduled", "queued", "offered", "assigned", "at_pickup", "picked_up")
 
 
 @dataclass(slots=True, kw_only=True)
 class AckLog:
-    """The acknowledgements of one run, and the requests that got none."""
+    """The acknowledgements received during a run, plus counts of the requests that were not acknowledged."""
 
     requested: int = 0
-    # Of these: the clients who saw the price and the wait, and did not order.
+    # How many of those clients decided not to order after seeing the price and the wait time.
     not_ordered: int = 0
-    # By job id: the client and the request id of every acknowledged job.
+    # The client ID and request ID of each acknowledged job, keyed by job ID.
     placed: dict[str, tuple[str, str]] = field(default_factory=dict)
-    # By job id: the client of every acknowledged cancellation.
+    # The client ID of each acknowledged cancellation, keyed by job ID.
     cancelled: dict[str, str] = field(default_factory=dict)
-    # Acknowledged answers to offers, and acknowledged steps of jobs.
+    # Acknowledged offer answers and progress reports.
     courier_lines: list[Ack] = field(default_factory=list)
-    # By message: how many requests the server refused.
+    # Counts of rejected requests, keyed by error message.
     refused: dict[str, int] = field(default_factory=dict)
     without_response: int = 0
 
@@ -50,7 +50,7 @@ class AckLog:
         yield from self.courier_lines
 
     def record_failure(self, error: CallError) -> None:
-        """Count a failed request: as without a response, or as refused under its error message."""
+        """Count a failed request as either unanswered or rejected. Rejections are grouped by error message."""
         if isinstance(error, Unavailable):
             self.without_response += 1
             return
@@ -59,19 +59,19 @@ class AckLog:
         self.refused[text] = self.refused.get(text, 0) + 1
 
     def add_courier_message(self, courier_id: str, message: courier_pb.ConnectRequest) -> None:
-        """Add an acknowledged message of a courier, if the log must contain it."""
+        """Record an acknowledged courier message if it is expected to appear in the event log."""
         line = to_ack(courier_id, message)
         if line is not None:
             self.courier_lines.append(line)
 
 
 def strip_ids(message: str) -> str:
-    """Return an error message without the ids that it quotes, so that equal errors can be counted."""
+    """Strip quoted IDs from an error message, so that errors of the same kind can be grouped."""
     return QUOTED_ID.sub("", message)
 
 
 def to_ack(courier_id: str, message: courier_pb.ConnectRequest) -> Ack | None:
-    """Return the acknowledgement log's entry for an answer to an offer or a step of a job; None for other messages."""
+    """Convert an offer answer or progress report to an acknowledgement log entry. Return None for other messages."""
     if message.HasField("answer"):
         accepted = message.answer.answer == courier_pb.ANSWER_ACCEPT
         offer_id = message.answer.offer_id
@@ -88,7 +88,7 @@ def to_ack(courier_id: str, message: courier_pb.ConnectRequest) -> Ack | None:
 
 
 class JobAudit:
-    """Counts the states of listed jobs. With a ``view`` of the market, it counts the states as of that view."""
+    """Counts the jobs that the server lists, by state. If ``view`` is given, states are taken as of that view."""
 
     def __init__(self, acks: AckLog, view: oversight_pb.MarketView | None = None) -> None:
         self._acks = acks
@@ -97,15 +97,15 @@ class JobAudit:
         self._requests = Counter[tuple[str, str]]()
 
     def add(self, job: job_pb.Job) -> None:
-        """Add a job."""
+        """Record a job listed by the server."""
         self._states[job.job_id] = get_state_name(job) if self._view is None else find_state_at(job, self._view)
-        if job.HasField("place_time"):  # a quote has none
+        if job.HasField("place_time"):  # Quotes have no place time.
             self._requests[job.client_id, job.reference] += 1
 
     def counts(self) -> dict[str, int]:
         """Return the number of acknowledged jobs in each state.
 
-        Also counts "lost" jobs, which the server does not list, and "doubled" requests, which became two jobs.
+        The result also counts "lost" jobs, which the server did not list, and "doubled" (duplicate) jobs.
         """
         counts = {"lost": 0, "doubled": sum(count - 1 for count in self._requests.values())}
         for job_id in self._acks.placed:
@@ -115,9 +115,9 @@ class JobAudit:
 
 
 def find_state_at(job: job_pb.Job, view: oversight_pb.MarketView) -> str:
-    """Return the state that a job had at the time of a view; ``job`` may be a later version.
+    """Return the state a job was in when ``view`` was taken, even if ``job`` was fetched later.
 
-    The earlier state follows from the job's timestamps. A job that its courier has since released counts as queued.
+    The state is inferred from the job's timestamps. A job that its courier has since released counts as queued.
     """
     if job.state in UNASSIGNED:
         return get_state_name(job)
@@ -135,10 +135,10 @@ def find_state_at(job: job_pb.Job, view: oversight_pb.MarketView) -> str:
 
 
 def get_state_name(job: job_pb.Job) -> str:
-    """Return the state in the notation of the operator's view, such as ``picked_up``."""
+    """Return the job's state name as it appears in a market view, such as ``picked_up``."""
     return value_name(job_pb.JobState, job.state)
 
 
 def to_state_counts(states: Iterable[oversight_pb.StateCount]) -> dict[str, int]:
-    """Return the counts by state."""
+    """Convert ``StateCount`` messages to a dict of counts keyed by state."""
     return {entry.state: entry.count for entry in states}

@@ -24,20 +24,20 @@ from services.runtime.tasks import end_tasks, start_task
 
 T = TypeVar("T")
 
-# One order in this many begins with a quote, so that the server gets both kinds of calls.
+# One order in this many requests a quote first, so that both ways of ordering are exercised.
 QUOTE_EVERY = 4
 
 
 class Clients:
-    """All clients of a run.
+    """Simulates all the clients in a run.
 
     Args:
-        run: The shared state of the run.
-        channel: The connection that all clients share.
-        reference_prefix: Begins each job's reference: the default gives d1, d2 and so on. Request ids contain the
-            reference, so a second run against the same market needs another prefix.
-        max_open: The maximum number of requests in flight. None for an open loop, in which clients do not wait for slow
-            responses.
+        run: The run's shared state.
+        channel: The gRPC channel shared by all clients.
+        reference_prefix: The prefix for job references; the default produces d1, d2 and so on. Request IDs include
+            the reference, so a second run against the same market needs a different prefix.
+        max_open: The maximum number of requests in flight, or None for an open loop, in which slow responses do not
+            delay new requests.
     """
 
     def __init__(
@@ -54,17 +54,17 @@ class Clients:
             channel, run.wallet, replace(build_retries(DISCONNECTED_CODES), on_failure=run.count_failure)
         )
 
-        # Clients who wait for a response.
+        # Tasks that are waiting for a response from the server.
         self.calls: set[asyncio.Task[None]] = set()
-        # Clients who wait for a courier, and cancel their job if none comes in time.
+        # Tasks that cancel a job if its client runs out of patience.
         self._give_up_tasks: set[asyncio.Task[None]] = set()
         self._watches: set[asyncio.Task[None]] = set()
         self._settling = False
-        # By job id: the requests that are placed and not completed.
+        # Requests that have been placed but not completed, keyed by job ID.
         self._requests: dict[str, Request] = {}
 
     async def place_all(self, requests: Iterator[Request]) -> None:
-        """Place each job at its time, or later if too many requests are open."""
+        """Place each job at its scheduled time, or later if too many requests are in flight."""
         for request in requests:
             await self._run.clock.sleep_until(self._run.to_market_s(request.at_us))
             while self._max_open is not None and len(self.calls) >= self._max_open:
@@ -72,26 +72,26 @@ class Clients:
             start_task(self._place(request), self.calls)
 
     async def find_request(self, job_id: str) -> Request | None:
-        """Return the request behind a job, or None if somebody outside the run has placed it."""
-        # A courier can hear of a job before its client does.
+        """Return the request that created a job, or None if the job was placed from outside this run."""
+        # The offer can reach the courier before the PlaceJob response reaches the client.
         pending = set() if job_id in self._requests else set(self.calls)
         while pending and job_id not in self._requests:
             _, pending = await asyncio.wait(pending, return_when=asyncio.FIRST_COMPLETED)
         return self._requests.get(job_id)
 
     def rate_and_tip(self, job: job_pb.Job, courier: int) -> None:
-        """Let both sides rate a completed job of this run, and its client tip. ``courier``: their number."""
+        """Send both parties' ratings and the client's tip for a completed job. ``courier`` is the courier's number."""
         request = self._requests.pop(job.job_id, None)
         if request is not None and not self._settling:
             start_task(self._send_feedback(request, job, courier), self.calls)
 
     async def until_responded(self) -> None:
-        """Wait until the calls that are in progress now have ended, with all their retries."""
+        """Wait for the requests currently in flight to finish, including their retries."""
         if self.calls:
             await asyncio.wait(self.calls)
 
     async def settle(self, limit_s: float) -> None:
-        """Stop clients from giving up, and wait until all calls have ended. Count calls without a response."""
+        """Stop new cancellations and wait up to ``limit_s`` for in-flight requests. Count the rest as unanswered."""
         self._settling = True
         for task in self._give_up_tasks - self.calls:
             task.cancel()
@@ -127,15 +127,15 @@ class Clients:
                 start_task(self._give_up(request.client_id, job.job_id, reference, at_us, states), self._give_up_tasks)
 
     async def _watch(self, client_id: str, job_id: str) -> None:
-        """Follow a job until it ends, and record the time to its first state."""
-        with suppress(CallError):  # each failed attempt has been counted
+        """Watch a job until it ends, recording the latency of the first update."""
+        with suppress(CallError):  # Failed attempts have already been counted.
             async with aclosing(self._people.rider(client_id).watch(job_id)) as updates:
                 await self._time_call("WatchJob", anext(updates))
                 async for _ in updates:
                     pass
 
     def _build_spec(self, request: Request, reference: str) -> job_pb.JobSpec:
-        """Return the order of a request, with its times on the market's clock."""
+        """Build the job spec for a request, converting its times to market time."""
         run = self._run
         spec = build_spec(request, run.population.behaviour, run.population.policy)
         spec.reference = reference
@@ -166,7 +166,7 @@ class Clients:
         return await self._time_call("PlaceJob", rider.place(quote or spec, request_id=f"place-{reference}"), due_s)
 
     async def _will_order(self, request: Request, quote: job_service_pb.Quote) -> bool:
-        """Return whether the client orders, after a look at the quoted job and the expected wait."""
+        """Return whether the client goes ahead with the order after seeing the quote and the expected wait."""
         run = self._run
         if run.get_usual_fare is None:
             return True
@@ -198,7 +198,7 @@ class Clients:
                 await self._time_call("AddTip", rider.tip(job.job_id, amount))
 
     async def _give_up(self, client_id: str, job_id: str, reference: str, at_us: int, states: Collection[int]) -> None:
-        """Cancel the job at a market time, if it is then in one of ``states``."""
+        """Cancel the job at market time ``at_us`` if it is still in one of ``states``."""
         acks = self._run.acks
         due_s = self._run.clock.to_seconds(at_us)
         await self._run.clock.sleep_until(due_s)
@@ -220,14 +220,14 @@ class Clients:
             acks.record_failure(error)
 
     def _count_as_call(self) -> None:
-        """Make ``settle`` wait for the current task, which is about to call the server."""
+        """Track the current task as an in-flight request, so that ``settle`` waits for it."""
         task = asyncio.current_task()
         assert task is not None
         self.calls.add(task)
         task.add_done_callback(self.calls.discard)
 
     async def _time_call(self, method: str, call: Awaitable[T], due_s: float | None = None) -> T:
-        """Return the response to a call, and record how long it took since the market second at which it was due."""
+        """Await an RPC and record its latency, measured from ``due_s`` (in market seconds) if given."""
         clock = self._run.clock
         timing = self._run.timing
         sent = time.monotonic()
@@ -240,7 +240,7 @@ class Clients:
 
 
 def place_request(client_id: str, request_id: str = "") -> job_service_pb.PlaceJobRequest:
-    """Return a request for a ride of 4 km through Manhattan."""
+    """Build a request for a 4 km ride in Manhattan."""
 
     def place(latitude: float, longitude: float) -> types_pb.Place:
         return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))

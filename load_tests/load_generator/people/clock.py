@@ -13,27 +13,27 @@ from dispatcher.policy.defaults import CLIENT_LIMITS, NO_LIMIT, SIMULATED_RATING
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from services.runtime.clock import SharedClock
 
-# The minimum wall-clock seconds that simulated people get to answer an offer. At the highest speed of a demonstration,
-# this equals the longest time that a policy allows.
+# The minimum time that simulated couriers have to answer an offer, in wall-clock seconds. At the demo's top speed,
+# this equals the longest timeout that a policy allows.
 ANSWER_S = 6.0
-# The same for sending their next position.
+# The minimum time they have to send their next location update.
 SILENCE_S = 15.0
-# The same for placing a quoted job.
+# The minimum time that clients have to place a quoted job.
 QUOTE_S = 15.0
-# One step of a PacedClock counts at most this many wall-clock seconds, so that time does not jump after a stall.
+# Each PacedClock step is capped at this many wall-clock seconds, so that time does not jump after a stall.
 MAX_STEP_S = 0.25
-# While a call waits for its response, a PacedClock runs on for at most this many wall-clock seconds at full speed.
+# While a request is pending, a PacedClock keeps running at full speed for at most this many wall-clock seconds.
 LEAD_S = 1.0
-# The same limit in market seconds; the lower one applies. Both are well within the time limits of offers and orders.
+# The same limit in market seconds; the lower of the two applies. Both are well within the offer and order timeouts.
 MAX_LEAD_S = 120.0
 
 
 def adapt_policy_to_speed(name: str, speed: float, folder: Path, market_name: str = "") -> str:
-    """Return the ``--policy`` of a server whose clock runs at ``speed``. Writes a file to ``folder`` for a preset.
+    """Return the ``--policy`` value for a server running at ``speed``, writing adapted presets to ``folder``.
 
-    The network and the event loop do not speed up with the market: at speed 90, 20 s to answer an offer are 0.2 s of
-    wall-clock time. So a preset gets longer limits for people. It gets no limits for clients, because one simulated
-    client may stand for many, and a short time to rate. A policy file stays as its author wrote it.
+    The network and the event loop do not speed up with the market: at speed 90, a 20 s offer timeout lasts just 0.2 s
+    of wall-clock time. A preset is therefore given longer timeouts. Its rating window is shortened, and its per-client
+    limits are lifted because one simulated client may represent many. Policy files are used unchanged.
     """
     if name not in policy.preset_names():
         return name
@@ -59,9 +59,9 @@ def adapt_policy_to_speed(name: str, speed: float, folder: Path, market_name: st
 
 
 class MarketClock:
-    """A local clock of market seconds since the run began. Views of the market set it; reading it needs no call."""
+    """A local clock that counts market seconds since the run started. It is synchronised from market views."""
 
-    # Wall-clock seconds between two changes of the time.
+    # Wall-clock seconds between ticks.
     step_s = 0.0
 
     def __init__(self, view: oversight_pb.MarketView) -> None:
@@ -70,36 +70,36 @@ class MarketClock:
         self._began = time.monotonic()
 
     def resynchronise(self, view: oversight_pb.MarketView) -> None:
-        """Synchronise again after a restart of the server, during which market time may have stood still."""
+        """Resynchronise after a server restart, during which market time may have been paused."""
         self._origin_us = view.time.ToMicroseconds() - round(self.seconds() * SECOND)
 
     def catch_up(self, view: oversight_pb.MarketView) -> None:
         """Move the clock forward if a view shows that it is behind.
 
-        The clock lags by the network delay of the view that set it. In a fast market, that lag can make every position
-        look too old.
+        The clock lags by the network latency of the view it was set from. In an accelerated market, that is enough to
+        make every location update look stale.
         """
         if view.time.ToMicroseconds() > self.to_unix_us(self.seconds()):
             self.resynchronise(view)
 
     def seconds(self) -> float:
-        """Return market seconds since the run began."""
+        """Return the market seconds elapsed since the run started."""
         return (time.monotonic() - self._began) * self.speed
 
     def to_unix_us(self, seconds: float) -> int:
-        """Return the market time of a moment, in microseconds since the Unix epoch."""
+        """Convert seconds since the run started to market time, in microseconds since the Unix epoch."""
         return self._origin_us + round(seconds * SECOND)
 
     def to_seconds(self, unix_us: int) -> float:
-        """Return a market time as seconds since the run began."""
+        """Convert a market time to seconds since the run started."""
         return (unix_us - self._origin_us) / SECOND
 
     def unix_s(self) -> float:
-        """Return the present market time in seconds since the Unix epoch."""
+        """Return the current market time in seconds since the Unix epoch."""
         return self.to_unix_us(self.seconds()) / SECOND
 
     async def sleep_until(self, seconds: float) -> None:
-        """Sleep until a moment in market seconds."""
+        """Sleep until the clock reaches ``seconds``."""
         delay = (seconds - self.seconds()) / self.speed
         if delay > 0:
             await asyncio.sleep(delay)
@@ -117,24 +117,24 @@ class PacedClock(MarketClock):
         self.speed = shared.speed
         self._origin_us = shared.now()
         self._shared = shared
-        # The market second since which each caller has waited for the server.
+        # When each caller started waiting for the server, in market seconds.
         self._since_s: dict[Hashable, float] = {}
 
     def seconds(self) -> float:
-        """Return market seconds since the run began."""
+        """Return the market seconds elapsed since the run started."""
         return (self._shared.now() - self._origin_us) / SECOND
 
     async def sleep_until(self, seconds: float) -> None:
-        """Sleep until a moment in market seconds, however often the clock stops before it."""
+        """Sleep until the clock reaches ``seconds``, allowing for any pauses along the way."""
         while (left_s := seconds - self.seconds()) > 0:
             await asyncio.sleep(max(left_s / self.speed, self.step_s))
 
     def step(self, wall_s: float, waiting: Iterable[Hashable]) -> None:
-        """Advance the clock, but only a limited time beyond the start of the oldest pending call.
+        """Advance the clock, limiting how far it can run ahead of the oldest pending request.
 
         Args:
             wall_s: The wall-clock seconds since the last step.
-            waiting: The callers who wait for a response of the server.
+            waiting: The callers that are waiting for a response from the server.
         """
         now_s = self.seconds()
         self._since_s = {caller: self._since_s.get(caller, now_s) for caller in waiting}
@@ -144,7 +144,7 @@ class PacedClock(MarketClock):
         self._shared.not_before(self.to_unix_us(min(next_s, limit_s)))
 
     async def run(self, waiting: Callable[[], Iterable[Hashable]]) -> None:
-        """Move the clock until cancelled."""
+        """Keep advancing the clock until cancelled."""
         while True:
             began = time.monotonic()
             await asyncio.sleep(self.step_s)

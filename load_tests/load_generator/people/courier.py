@@ -34,7 +34,7 @@ from services.runtime.tasks import start_task, wait_for
 
 # Market seconds after which a courier with a restricted account tries to go online again.
 RETRY_S = 600.0
-# Kinds of messages in words.
+# Human-readable labels for message types.
 MESSAGE_LABELS = {
     "locations": "location update",
     "answer": "offer answer",
@@ -44,13 +44,13 @@ MESSAGE_LABELS = {
     "go_offline": "offline request",
 }
 SEND_EVERY_S = 1.0
-# Reasons of refusals because somebody else was first, such as a client who cancels.
+# Rejection reasons that indicate a lost race, for example against a client's cancellation.
 RACE_REASONS = ("OFFER_WITHDRAWN", "OFFER_TAKEN", "JOB_ENDED")
 
 
 @dataclass(slots=True)
 class Drive:
-    """A drive from one point to another, in market seconds."""
+    """A drive between two points, with start and end times in market seconds."""
 
     start: CityPoint
     end: CityPoint
@@ -58,7 +58,7 @@ class Drive:
     until_s: float
 
     def position_at(self, now_s: float) -> tuple[float, float]:
-        """Return the position on a straight line between the two points."""
+        """Return the position at ``now_s``, interpolated linearly between the two points."""
         share = 1.0
         if self.until_s > self.from_s:
             share = (now_s - self.from_s) / (self.until_s - self.from_s)
@@ -72,12 +72,12 @@ class Drive:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shift:
-    """One courier's work. Times in market seconds since the scenario began.
+    """A courier's shift. Times are in market seconds since the scenario started.
 
     Attributes:
-        number: The key of the courier's draws.
-        leaves_s: When the courier goes offline, or None to stay until the end.
-        closes_s: When the app closes, even with an unfinished job; None for never.
+        number: The key for the courier's random draws.
+        leaves_s: When the courier goes offline, or None to stay online until the end.
+        closes_s: When the app closes, even in the middle of a job, or None to keep it open.
     """
 
     courier_id: str
@@ -92,14 +92,14 @@ class Shift:
 
 
 class CourierApp:
-    """The app of one courier. Implements StreamHandler.
+    """One courier's simulated app. Implements StreamHandler.
 
     Args:
-        run: The shared state of the run.
+        run: The run's shared state.
         server: The server to connect to.
-        shift: The courier, their vehicle and where they begin.
-        clients: The clients of the run.
-        pace: Multiplies the city's travel times.
+        shift: The courier, their vehicle and their starting point.
+        clients: The run's simulated clients.
+        pace: A multiplier on the city's travel times.
     """
 
     def __init__(self, run: RunContext, server: Server, shift: Shift, clients: Clients, pace: float = 1.0) -> None:
@@ -116,17 +116,17 @@ class CourierApp:
         self._uploaded_s = 0.0
         # The market second at which the courier last became free.
         self._free_s = shift.begins_s
-        # The job at whose pickup the courier stands, with the job on board.
+        # The job that was just picked up, until the courier drives off.
         self._picked_up_id = ""
 
-        # How many messages other than positions have had no response yet.
+        # The number of messages awaiting a response, excluding location updates.
         self.open_reports = 0
         self._online = False
-        # Whether a request to go online is waiting for the server's response.
+        # Whether a GoOnline request is in flight.
         self._going_online = False
         self._leaving = False
 
-        # The jobs and the remaining stops that the market reported last.
+        # The jobs and remaining stops most recently reported by the server.
         self._jobs: dict[str, job_pb.Job] = {}
         self._plan: list[job_pb.PlanStop] = []
         self._plan_changed = asyncio.Event()
@@ -136,7 +136,7 @@ class CourierApp:
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def work(self) -> None:
-        """Work until cancelled, also across disconnections. Raises CallError if another connection would not help."""
+        """Run until cancelled, reconnecting as needed. Raise CallError if reconnecting would not help."""
         try:
             await self._stream.run()
         finally:
@@ -146,13 +146,13 @@ class CourierApp:
                 self._driving.cancel()
 
     async def leave_at(self, at_s: float) -> None:
-        """Go offline at a market second; the market lets the courier finish the present job."""
+        """Go offline at ``at_s`` (in market seconds). The market lets the courier finish their current job."""
         await self._run.clock.sleep_until(at_s)
         self._leaving = True
         self._send(go_offline=courier_pb.GoOffline(reason="end of the shift"))
 
     def send_position(self, now_s: float) -> None:
-        """Send the present position, if the courier is online and no earlier message is still unsent."""
+        """Send the current position, unless the courier is offline or an earlier message is still queued."""
         if not self._online or self._stream.outbox.unsent or self._ends_shift(now_s):
             return
 
@@ -173,10 +173,10 @@ class CourierApp:
         at_last_stop = len(self._plan) == 1 and now_s >= self._drive.until_s
         return self._leaving and (not self._plan or at_last_stop)
 
-    # --- messages of the server
+    # --- server messages
 
     def on_welcome(self, welcome: courier_pb.Welcome) -> None:
-        """Go online unless the market already considers the courier online, and continue the plan."""
+        """Go online unless the market already considers the courier online, and resume the plan."""
         self._online = welcome.HasField("courier") and welcome.courier.state != courier_pb.COURIER_STATE_OFFLINE
         self._go_online()
 
@@ -185,7 +185,7 @@ class CourierApp:
         self._update_plan(welcome.courier)
 
     def on_ack(self, message: courier_pb.ConnectRequest) -> None:
-        """Record the acknowledgement. If the message was a request to go online, the courier is now online."""
+        """Record an acknowledgement, and mark the courier as online if it is for a GoOnline request."""
         self._record.add_ack(message)
         if not message.HasField("locations"):
             self.open_reports -= 1
@@ -194,7 +194,7 @@ class CourierApp:
             self._going_online = False
 
     def on_refusal(self, message: courier_pb.ConnectRequest, refusal: courier_pb.Refusal) -> None:
-        """Record the refusal. Give up a job whose step is refused, for example because the courier lacks its code."""
+        """Record a rejection. If a progress report was rejected (say, for a missing code), report the job as failed."""
         self._record.add_refusal(message, refusal)
         if not message.HasField("locations"):
             self.open_reports -= 1
@@ -206,7 +206,7 @@ class CourierApp:
             self._send(progress=courier_pb.Progress(job_id=progress.job_id, step=courier_pb.PROGRESS_STEP_FAILED))
 
     def on_message(self, response: courier_pb.ConnectResponse) -> None:
-        """React to an offer, a question, a job, a plan or a notice."""
+        """Handle an offer, a confirmation or change request, a job or plan update, or a notice."""
         match response.WhichOneof("message"):
             case "offer":
                 self._receive_offer(response.offer)
@@ -224,12 +224,12 @@ class CourierApp:
                 self._receive_notice(response.notice)
 
     def on_disconnect(self, error: CallError) -> None:  # noqa: ARG002
-        """Send no positions until the next welcome."""
+        """Suspend location updates until the next welcome message."""
         self._online = False
 
     def _send(self, due_s: float | None = None, **content: Any) -> None:
-        """Send a message. ``due_s``: the market second at which it was due."""
-        if self._positions:  # held back for an overloaded server, which needs them to verify a report
+        """Send a message. ``due_s`` is when it should have been sent, in market seconds."""
+        if self._positions:  # Flush positions buffered during overload; the server needs them to verify reports.
             self._upload_positions()
 
         message = courier_pb.ConnectRequest(**content)
@@ -302,19 +302,19 @@ class CourierApp:
             ):
                 centre = notice.nudge.centre
                 start_task(self._reposition(self._run.city.nearest(centre.latitude, centre.longitude)), self._tasks)
-        elif notice.HasField("contest_by_time"):  # Only decisions about an account can be contested here.
+        elif notice.HasField("contest_by_time"):  # Only account decisions can be contested here.
             self._run.on_standing_decision(notice.decision_id, self._shift.courier_id)
             start_task(self._try_again(), self._tasks)
 
     async def _return_home(self, free_s: float) -> None:
-        """Drive back to where the shift began, if the courier stays free for long enough."""
+        """Drive back to the shift's starting point if the courier stays idle for long enough."""
         population = self._run.population
         await self._run.clock.sleep_until(free_s + population.behaviour.couriers.idle.after_s * population.pace)
         if self._free_s == free_s:
             await self._reposition(self._shift.home)
 
     async def _reposition(self, point: CityPoint) -> None:
-        """Drive to a point, unless there is something else to do."""
+        """Drive to a point, unless the courier has a plan or is already driving."""
         if not self._plan and (self._driving is None or self._driving.done()):
             self._driving = asyncio.current_task()
             await self._drive_to(point)
@@ -322,7 +322,7 @@ class CourierApp:
                 await self._follow_plan()
 
     async def _try_again(self) -> None:
-        """Try to go online again: a courier with a restricted account still wants to work."""
+        """Try to go online again after a delay, as a courier with a restricted account would."""
         await self._run.clock.sleep_until(self._run.clock.seconds() + RETRY_S)
         if self._stream.is_connected:
             self._go_online()
@@ -353,7 +353,7 @@ class CourierApp:
             self._driving = asyncio.create_task(self._follow_plan())
 
     async def _follow_plan(self) -> None:
-        """Drive to each stop, do what is needed there, and wait until the market reports a new plan."""
+        """Drive to each stop in turn, report progress there, and wait for the updated plan."""
         while self._plan:
             stop = self._plan[0]
             job = self._jobs.get(stop.job_id)
@@ -375,13 +375,13 @@ class CourierApp:
                 self._picked_up_id = job.job_id
 
     def _compute_done_s(self, arrive_s: float) -> float:
-        """Return the market second at which the next stop is served, by its window and its service time."""
+        """Return when the next stop will be finished, in market seconds, given its time window and service time."""
         stop = self._target_stop
         opens_s = self._run.clock.to_seconds(timestamp_us(stop.after))
         return max(arrive_s, opens_s) + duration_us(stop.service_time) / SECOND * self._run.population.pace
 
     def _draw_pickup_s(self, request: Request | None) -> float:
-        """Return the market second of the pickup at which the courier has arrived."""
+        """Draw the pickup time, in market seconds, for a courier who has just arrived."""
         run = self._run
         now_s = run.clock.seconds()
         if request is None:
@@ -409,23 +409,23 @@ class CourierApp:
             return
 
         self._plan_changed.clear()
-        # Report the first and the last stop without a stop id, because the log's check expects steps of the whole job.
+        # Omit the stop ID for the first and last stops, because the log check expects job-level steps there.
         is_first_or_last = stop.purpose == PICKUP or stop.stop_id == self._jobs[stop.job_id].stops[LAST].stop_id
         progress = courier_pb.Progress(job_id=stop.job_id, step=step, stop=0 if is_first_or_last else stop.stop_id)
         self._send(due_s, progress=progress)
         await self._wait_for_plan()
 
     async def _wait_for_plan(self) -> None:
-        """Wait for a plan from the market. After a disconnection, the welcome contains it."""
+        """Wait for the next plan from the server. After a reconnection, it arrives in the welcome message."""
         await self._plan_changed.wait()
         self._plan_changed.clear()
 
     async def _drive_to(
         self, end: CityPoint, stop: job_pb.PlanStop | None = None, request: Request | None = None
     ) -> None:
-        """Drive to a point. End early if ``stop`` is no longer next or, without a ``stop``, if the courier gets a job.
+        """Drive to a point, returning early if ``stop`` is no longer next (or, without one, if a job is assigned).
 
-        The next drive then begins at the nearest point of the city, because a city knows legs only between its points.
+        The next drive then starts from the nearest city point, because legs are only defined between those points.
         """
         clock = self._run.clock
         city = self._run.city
@@ -452,16 +452,16 @@ class CourierApp:
 
 
 class StreamRecord:
-    """Records the messages of one courier in the measurements of a run."""
+    """Records one courier's stream messages in the run's metrics."""
 
     def __init__(self, run: RunContext, courier_id: str) -> None:
         self._run = run
         self._courier_id = courier_id
-        # By the identity of a message: its method, when it was due, and when it was sent, in monotonic seconds.
+        # (method, due time, send time) for each message, keyed by ``id(message)``. Times are in monotonic seconds.
         self._sent_at: dict[int, tuple[str, float, float]] = {}
 
     def add_message(self, message: courier_pb.ConnectRequest, due_s: float | None = None) -> None:
-        """Record a message that was just sent. ``due_s``: the market second at which it was due."""
+        """Record a message that was just sent. ``due_s`` is when it should have been sent, in market seconds."""
         if self._run.timing is None:
             return
 
@@ -481,7 +481,7 @@ class StreamRecord:
             self._run.timing.record_response(*sent)
 
     def add_refusal(self, message: courier_pb.ConnectRequest, refusal: courier_pb.Refusal) -> None:
-        """Record a refusal."""
+        """Record a rejection."""
         error = parse_error_status(refusal.status)
         sent = self._sent_at.pop(id(message), None)
         if self._run.timing is not None and sent is not None:
@@ -491,20 +491,20 @@ class StreamRecord:
         if (needs_shift and error.reason == "COURIER_OFFLINE") or error.reason in RACE_REASONS:
             return  # A normal race: the offer, job or shift ended while the message was in flight.
         if error.reason == "ACCOUNT_RESTRICTED":
-            return  # The run's reviewers restrict accounts, and their couriers try again on purpose.
+            return  # Expected: simulated reviewers restrict accounts, and those couriers deliberately retry.
 
         kind = MESSAGE_LABELS.get(str(message.WhichOneof("message")), "message")
         self._run.tally.refusals[kind, strip_ids(refusal.status.message)] += 1
 
 
 async def send_positions(apps: list[CourierApp], clock: MarketClock, every_s: float = SEND_EVERY_S) -> None:
-    """Send every courier's position once in ``every_s`` wall-clock seconds at full speed, until cancelled."""
-    # Spread the load: the couriers send in turn, in 20 slices a second.
+    """Send each courier's position every ``every_s`` wall-clock seconds (at full clock speed) until cancelled."""
+    # Spread the load by splitting the couriers into slices, and sending 20 slices per second.
     slices = round(20 * every_s / SEND_EVERY_S)
     while True:
         for slice_index in range(slices):
             now = clock.seconds()
             for app in apps[slice_index::slices]:
                 app.send_position(now)
-            await asyncio.sleep(0)  # others run even if this slice has used up its time
+            await asyncio.sleep(0)  # Yield to other tasks even if this slice has overrun.
             await clock.sleep_until(now + every_s / slices * clock.speed)

@@ -10,17 +10,17 @@ from dispatcher.core.roles import Role
 from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Retries, Server
 from load_tests.load_generator.people.tokens import Wallet
 
-# Connect again soon after a restart; by default, gRPC waits up to two minutes.
+# Reconnect quickly after a restart; by default, gRPC backs off for up to two minutes.
 RECONNECT_OPTIONS = [("grpc.max_reconnect_backoff_ms", 200), ("grpc.initial_reconnect_backoff_ms", 50)]
 C = TypeVar("C", AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient)
 
-# An attempt without a response fails after this time.
+# The timeout for a single attempt.
 ATTEMPT_TIMEOUT_S = 10.0
-# Retries continue for this time, which is longer than any restart takes.
+# The total time allowed for retries, which is longer than any restart takes.
 RETRY_LIMIT_S = 150.0
 MAX_PAUSE_S = 0.5
-# These codes mean that the connection has failed, or that the server was too slow. A server that shuts down cancels the
-# calls that are in progress.
+# These codes mean that the connection failed or the server was too slow. CANCELLED is included because a server
+# cancels in-flight RPCs when it shuts down.
 DISCONNECTED_CODES = frozenset(
     {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED, grpc.StatusCode.CANCELLED}
 )
@@ -31,7 +31,7 @@ UNAVAILABLE_CODES = DISCONNECTED_CODES | BUSY_CODES
 
 
 def build_retries(codes: frozenset[grpc.StatusCode]) -> Retries:
-    """Return the retry settings of simulated people for these status codes."""
+    """Return the retry settings that simulated users apply to the given status codes."""
     return Retries(RETRY_LIMIT_S, ATTEMPT_TIMEOUT_S, MAX_PAUSE_S, codes)
 
 
@@ -44,19 +44,19 @@ class People:
         self._clients: dict[tuple[str, str], Any] = {}
 
     def rider(self, client_id: str) -> AsyncRiderClient:
-        """Return the client of a person who orders jobs."""
+        """Return the API client for a person who orders jobs."""
         return self._get_client(AsyncRiderClient, Role.CLIENT, client_id)
 
     def courier(self, courier_id: str) -> AsyncCourierClient:
-        """Return a courier's client."""
+        """Return the API client for a courier."""
         return self._get_client(AsyncCourierClient, Role.COURIER, courier_id)
 
     def reviewer(self, reviewer_id: str) -> AsyncOperatorClient:
-        """Return a reviewer's client."""
+        """Return the API client for a reviewer."""
         return self._get_client(AsyncOperatorClient, Role.REVIEWER, reviewer_id)
 
     def operator(self, operator_id: str = "operator-1") -> AsyncOperatorClient:
-        """Return an operator's client."""
+        """Return the API client for an operator."""
         return self._get_client(AsyncOperatorClient, Role.OPERATOR, operator_id)
 
     def _get_client(self, kind: type[C], role: Role, name: str) -> C:

@@ -18,25 +18,25 @@ from load_tests.simulation.behaviour.population import Population
 
 
 class CallTiming(Protocol):
-    """Receives the result of each call or message. Times are monotonic seconds."""
+    """Receives the outcome of each RPC or stream message. Times are in monotonic seconds."""
 
     def record_response(self, method: str, due: float, sent: float) -> None:
-        """Record the response to a call that should have been sent at ``due``, and was sent at ``sent``."""
+        """Record the response to a request that was scheduled for ``due`` and actually sent at ``sent``."""
 
     def record_failure(self, method: str, code: str) -> None:
-        """Record a call that failed with this gRPC status code."""
+        """Record a request that failed with the given gRPC status code."""
 
 
 @dataclass(slots=True)
 class CourierTally:
-    """Counts over all couriers of a run."""
+    """Totals across all couriers in a run."""
 
     offers: int = 0
-    # Position updates.
+    # The number of location updates.
     positions: int = 0
-    # By kind of message and reason: how many messages the server refused.
+    # Counts of rejected messages, keyed by message type and reason.
     refusals: Counter[tuple[str, str]] = field(default_factory=Counter)
-    # Ids of all offers, to find duplicates.
+    # The IDs of all offers received, for detecting duplicates.
     offers_seen: set[str] = field(default_factory=set)
     offers_doubled: int = 0
 
@@ -51,21 +51,21 @@ async def _ignore_request(_client_id: str) -> None:
 
 @dataclass(slots=True, kw_only=True)
 class RunContext:
-    """The shared state of a run.
+    """The state shared by everything in a run.
 
     Attributes:
-        population: Makes all choices of clients and couriers.
-        start_us: The time of the simulated day at which the run begins.
-        get_usual_fare: Returns minor units for a request's number and its job; None if every client orders.
-        timing: Measures calls; None for no measurement.
-        on_completed: Called with a completed job and its courier's id.
-        on_rated: Called with a job and the stars that its client has given.
-        on_standing_decision: Called with the id of a decision about a courier's account, and the courier's id.
-        before_request: Awaited with a client's id before each of their requests for a job.
-        skills: Every courier has them, and every job requires them.
-        cancels_assigned: Clients who give up cancel even if a courier is en route, so that their calls race.
-        riders_watch: Every client requests a quote before ordering, and watches their job until it ends.
-        feedback_refused: Refused ratings, tips and contests, counted by error message.
+        population: Makes every decision for the simulated clients and couriers.
+        start_us: The point in the simulated day at which the run starts.
+        get_usual_fare: Maps a request number and job to the usual fare in minor units. If None, every client orders.
+        timing: Records request latencies, or None to disable measurement.
+        on_completed: Called with each completed job and its courier's ID.
+        on_rated: Called with a job and the star rating that its client gave.
+        on_standing_decision: Called with the ID of a decision about a courier's account, and the courier's ID.
+        before_request: Awaited with the client's ID before each order.
+        skills: Skills that every courier has and every job requires.
+        cancels_assigned: Whether clients who give up cancel even with a courier en route, to provoke races.
+        riders_watch: Whether every client requests a quote before ordering, then watches the job until it ends.
+        feedback_refused: Counts of rejected ratings, tips and contests, keyed by error message.
     """
 
     wallet: Wallet
@@ -87,19 +87,19 @@ class RunContext:
     feedback_refused: Counter[str] = field(default_factory=Counter)
 
     def to_market_s(self, day_us: int) -> float:
-        """Return a time of the simulated day as market seconds since the run began."""
+        """Convert a time in the simulated day to market seconds since the run started."""
         return (day_us - self.start_us) / SECOND * self.population.pace
 
     def to_day_us(self, market_s: float) -> int:
-        """Return market seconds since the run began as a time of the simulated day."""
+        """Convert market seconds since the run started to a time in the simulated day."""
         return self.start_us + round(market_s / self.population.pace * SECOND)
 
     def count_refused_feedback(self, error: CallError) -> None:
-        """Count a failed rating, tip or contest, if the server has refused it."""
+        """Count a rating, tip or contest that the server rejected, ignoring ``Unavailable`` errors."""
         if not isinstance(error, Unavailable):
             self.feedback_refused[f"{error.code.name}: {error}"] += 1
 
     def count_failure(self, error: CallError) -> None:
-        """Record an attempt of a call that failed, if the run measures calls."""
+        """Record a failed attempt if timing is enabled."""
         if self.timing is not None:
             self.timing.record_failure(error.method, error.code.name)

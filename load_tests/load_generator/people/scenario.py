@@ -40,13 +40,13 @@ FIRST_CLOCK_CHECK_S = 0.5
 SETTLE_LIMIT_S = 30.0
 BUSY_LIMIT_S = 240.0
 MAX_MESSAGE_BYTES = 16 << 20
-# The maximum number of a city's requests in flight.
+# The maximum number of client requests in flight in a city scenario.
 MAX_OPEN_REQUESTS = 32
-# This many couriers share one connection.
+# The number of couriers that share one connection.
 COURIERS_PER_CHANNEL = 250
-# The error reasons with which a simulated courier's stream ends if a real person takes it over or signs it out.
+# The error reasons that close a simulated courier's stream when a real user takes it over or signs it out.
 ENDED_BY_A_PERSON = ("TAKEN_OVER", "SIGNED_OUT")
-# The people of benchmarks and fault tests: a few offers are declined or time out, and a few jobs are cancelled.
+# The behaviour used in benchmarks and fault tests: a few offers are declined or time out, and a few jobs are cancelled.
 BRISK = settings.Behaviour(
     name="brisk",
     couriers=settings.Couriers(
@@ -61,15 +61,15 @@ BRISK = settings.Behaviour(
 
 
 class LoadScenario:
-    """Runs a city's people against a server. Call ``connect``, then ``begin``, and ``close`` at the end.
+    """Runs simulated clients and couriers against a server. Call ``connect``, then ``begin``, and finally ``close``.
 
     Args:
         target: The server's gRPC address.
-        wallet: Tokens that the server accepts.
-        couriers: How many couriers to open connections for.
-        survives_restarts: Wait for the server while it restarts, instead of raising the error.
-        has_viewers: Whether real people use the web pages. If one takes over or signs out a simulated courier, the
-            run continues without that courier.
+        wallet: Issues tokens that the server accepts.
+        couriers: The number of couriers to open connections for.
+        survives_restarts: Whether to wait for a restarting server instead of raising an error.
+        has_viewers: Whether real users are on the web pages. If a user takes over or signs out a simulated courier,
+            the run continues without that courier.
     """
 
     def __init__(
@@ -101,9 +101,9 @@ class LoadScenario:
         self._placing: asyncio.Task[None]
 
     async def connect(self) -> oversight_pb.MarketView:
-        """Synchronise the clock, and return the market at that moment.
+        """Synchronise the clock with the server, and return the market view that was used to set it.
 
-        Raises CallError at once if the server is unreachable, unless the scenario survives restarts.
+        Raises CallError immediately if the server is unreachable, unless ``survives_restarts`` is set.
         """
         people = People(
             self.channels[0], self.wallet, build_retries(UNAVAILABLE_CODES if self._survives_restarts else BUSY_CODES)
@@ -115,9 +115,9 @@ class LoadScenario:
         return view
 
     async def begin_city(self, city: City, seed: int, couriers: int, jobs_per_minute: float) -> None:
-        """Connect, and begin with couriers who drive cars and work until the end.
+        """Connect and start a city scenario in which every courier drives a car and stays online throughout.
 
-        Clients wait for responses if the machine is too slow for the demand.
+        If the machine cannot keep up with the demand, new orders wait for earlier responses.
         """
         await self.connect()
 
@@ -143,14 +143,14 @@ class LoadScenario:
         position_every_s: float = SEND_EVERY_S,
         max_open: int | None = None,
     ) -> None:
-        """Start the couriers and the clients.
+        """Start the couriers and clients.
 
         Args:
-            run: The shared state of the run.
-            shifts: Each gets an app of its own.
-            requests: In order of time.
-            reference_prefix: Begins each job's reference, and so keeps request ids unique; see ``Clients``.
-            position_every_s: Wall-clock seconds between a courier's positions.
+            run: The run's shared state.
+            shifts: The couriers' shifts. Each one runs in its own app.
+            requests: The job requests, in chronological order.
+            reference_prefix: The prefix for job references, which keeps request IDs unique; see ``Clients``.
+            position_every_s: Wall-clock seconds between a courier's location updates.
             max_open: The maximum number of requests in flight; see ``Clients``.
         """
         self.run = run
@@ -165,17 +165,17 @@ class LoadScenario:
 
     @property
     def online(self) -> int:
-        """The number of couriers at work."""
+        """The number of couriers on shift."""
         return len(self._apps)
 
     def list_waiting(self) -> list[Hashable]:
-        """Return the clients and couriers who wait for a response of the server."""
+        """Return the clients and couriers that are waiting for a response from the server."""
         return [*self._clients.calls, *(app for app in self._apps if app.open_reports)]
 
     async def run_until(self, end: Coroutine[Any, Any, object], *others: Coroutine[Any, Any, None]) -> None:
-        """Run ``end`` and the others, until ``end`` returns; then cancel the others.
+        """Run ``end`` and ``others`` concurrently until ``end`` returns, then cancel ``others``.
 
-        Raises the error of any client, courier or other task that fails before.
+        If any client, courier or other task fails in the meantime, its exception is propagated.
         """
         end_task = asyncio.create_task(end)
         tasks = [asyncio.create_task(work) for work in others]
@@ -191,14 +191,14 @@ class LoadScenario:
             await end_tasks((end_task, *tasks))
 
     async def until_placed(self, limit_s: float | None) -> None:
-        """Wait until the city's last job is placed, at most this many wall-clock seconds. Then place no more."""
+        """Wait up to ``limit_s`` wall-clock seconds for the last job to be placed, then stop placing jobs."""
         await asyncio.wait({self._placing}, timeout=limit_s)
         self._placing.cancel()
 
     async def until_busy(self, live_jobs: int) -> int:
-        """Wait until this many jobs are live and one is on board. Returns the number of live jobs.
+        """Wait until at least ``live_jobs`` jobs are live and one has been picked up, and return the live job count.
 
-        Raises RuntimeError if that takes too long.
+        Raises RuntimeError on timeout.
         """
         until_s = monotonic() + BUSY_LIMIT_S
         while True:
@@ -219,17 +219,17 @@ class LoadScenario:
             await asyncio.sleep(POLL_S)
 
     async def until_more(self, jobs: int) -> None:
-        """Wait until this many more jobs are acknowledged."""
+        """Wait until ``jobs`` more jobs have been acknowledged."""
         target_count = len(self.run.acks.placed) + jobs
         while len(self.run.acks.placed) < target_count:
             await asyncio.sleep(POLL_S)
 
     async def until_responded(self) -> None:
-        """Wait until the calls that clients have in progress now have ended."""
+        """Wait for the client requests currently in flight to finish."""
         await self._clients.until_responded()
 
     async def until_quiet(self, until_s: float) -> None:
-        """Wait until no job is live, at most until this market second."""
+        """Wait until no jobs are live or the clock reaches ``until_s`` (in market seconds)."""
         while self.clock.seconds() < until_s:
             jobs = to_state_counts((await self.view()).jobs)
             if not any(jobs.get(state) for state in LIVE_STATES):
@@ -237,11 +237,11 @@ class LoadScenario:
             await asyncio.sleep(5 * POLL_S)
 
     async def resynchronise(self) -> None:
-        """Synchronise the clock again after a restart of the server."""
+        """Resynchronise the clock after a server restart."""
         self.clock.resynchronise(await self.view())
 
     async def stop_placing(self) -> None:
-        """Place no more jobs, and wait for the responses to all calls of clients."""
+        """Stop placing jobs, and wait for outstanding client requests to finish."""
         self._placing.cancel()
         await self._clients.settle(SETTLE_LIMIT_S)
 
@@ -259,11 +259,11 @@ class LoadScenario:
         return audit.counts()
 
     async def view(self) -> oversight_pb.MarketView:
-        """Return the operator's view of the market."""
+        """Fetch the operator's view of the market."""
         return await self.people.operator().market()
 
     async def keep_time(self) -> None:
-        """Let the clock catch up with the market, until cancelled. The pauses double, so that this adds little load."""
+        """Keep the clock in step with the market until cancelled. The polling interval doubles to keep the load low."""
         pause_s = FIRST_CLOCK_CHECK_S
         while True:
             await asyncio.sleep(pause_s)
@@ -271,7 +271,7 @@ class LoadScenario:
             pause_s *= 2
 
     async def close(self) -> None:
-        """Stop everyone and close the connections."""
+        """Stop all clients and couriers, and close the connections."""
         await end_tasks(self._tasks)
         for channel in self.channels:
             await channel.close()
@@ -301,7 +301,7 @@ class LoadScenario:
 
         try:
             await asyncio.wait({app_task}, timeout=left_s)
-            # If the run measures its calls, it has already counted the error. Otherwise raise it.
+            # If timing is enabled, the error has already been counted. Otherwise, propagate it.
             if app_task.done() and self.run.timing is None:
                 app_task.result()
         except CallError as error:

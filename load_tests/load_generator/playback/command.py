@@ -54,12 +54,12 @@ COLUMNS = {
     "max_ms": "max",
     "late_p99_ms": "late p99",
 }
-# A load generator that sends its calls later than this distorts the latencies.
+# If the load generator falls further behind schedule than this, the measured latencies are distorted.
 MAX_GENERATOR_DELAY_MS = 50
 
 
 def _summarise_run(plan: LoadPlan, result: LoadResult, violations: list[str] | None) -> dict[str, Any]:
-    """Return the summary as data. ``violations``: None if the log was not checked."""
+    """Build the run's summary as a dict. ``violations`` is None if the log was not checked."""
     latencies = result.latencies
     couriers = result.couriers
     wall_s = max(result.wall_s, 1e-9)
@@ -81,7 +81,7 @@ def _summarise_run(plan: LoadPlan, result: LoadResult, violations: list[str] | N
         "calls": latencies.calls,
         "calls_per_s": round(latencies.calls / wall_s, 1),
         "faults": latencies.server_errors,
-        # Calls that the server refused because of their caller or content. They also count against the error budget.
+        # Requests rejected because of their caller or content. These also count against the error budget.
         "refused_calls": latencies.refused,
         "refused": result.acks.refused,
         "unanswered": result.acks.without_response,
@@ -97,7 +97,7 @@ def _summarise_run(plan: LoadPlan, result: LoadResult, violations: list[str] | N
 
 
 def find_problems(summary: dict[str, Any]) -> list[str]:
-    """Return a sentence for each problem; an empty list if the run was good."""
+    """Return a message for each problem found, or an empty list if the run passed."""
     problems = []
     failed = summary["faults"] + summary["refused_calls"]
     if failed and failed > summary["error_budget"] * summary["calls"]:
@@ -114,7 +114,7 @@ def find_problems(summary: dict[str, Any]) -> list[str]:
 
 
 def _print_summary(summary: dict[str, Any]) -> None:
-    """Print a table of latencies, and a few sentences."""
+    """Print the latency table, followed by a short prose summary."""
     console = Console()
     title = f"{summary['trace']} on {summary['target']}"
     table = Table(box=None, title=f"{title}: latency in ms, from when a call was due")
@@ -173,15 +173,15 @@ def _describe_summary(summary: dict[str, Any]) -> list[str]:
     return sentences
 
 
-# --- Ids that the contract does not allow
+# --- IDs that the API does not accept
 
-# The maximum length of an id, leaving space for the shift number that is appended to it.
+# The maximum ID length, leaving room for the shift number suffix.
 MAX_ID_LENGTH = 128 - len(".1234567")
 
 
 @dataclass(frozen=True, slots=True)
 class MappedIds:
-    """The numbers of people who got a new id."""
+    """Counts of the clients and couriers whose IDs were replaced."""
 
     clients: int = 0
     couriers: int = 0
@@ -191,7 +191,7 @@ class MappedIds:
 
 
 def _with_allowed_ids(day: Day) -> tuple[Day, MappedIds]:
-    """Return the day with allowed ids, and how many were replaced."""
+    """Return a copy of the day with invalid IDs replaced, along with the replacement counts."""
     clients = map_invalid_ids(day.requests.clients, "client")
     couriers = map_invalid_ids(day.roster.courier_ids, "courier")
 
@@ -203,7 +203,7 @@ def _with_allowed_ids(day: Day) -> tuple[Day, MappedIds]:
 
 
 def map_invalid_ids(ids: Sequence[str], kind: str) -> dict[str, str]:
-    """Return a new, unique id for each id that is not allowed: ``kind`` and a number."""
+    """Map each invalid ID to a new, unique one of the form ``<kind>-<number>``."""
     used_ids = set(ids)
     new_ids = dict[str, str]()
     number = 0
@@ -222,9 +222,9 @@ def map_invalid_ids(ids: Sequence[str], kind: str) -> dict[str, str]:
 # --- The command
 
 MARKET = "load"
-# One call in a thousand.
+# One request in a thousand may fail.
 ERROR_BUDGET = 0.001
-# Wall-clock seconds between a courier's positions.
+# Wall-clock seconds between a courier's location updates.
 POSITION_EVERY_S = 5.0
 
 TraceFile = Annotated[Path | None, typer.Option("--trace", metavar="PATH", help="A trace in any format.")]
@@ -382,7 +382,7 @@ def load(
 
 
 def _reject_options(given: Mapping[str, object], reason: str) -> None:
-    """Exit with a usage error if any of these options, which would have no effect, has a value."""
+    """Exit with a usage error if any of the given options is set, since it would have no effect."""
     if names := [f"--{name.replace('_', '-')}" for name, value in given.items() if value]:
         fail(f"{reason}: leave out {' and '.join(names)}", USAGE)
 
@@ -392,7 +392,7 @@ def _say(sentence: str) -> None:
 
 
 def _show(summary: dict[str, Any], out: Path | None, as_json: bool) -> None:
-    """Print the summary and its problems. Exits with code 1 if there are any."""
+    """Print the summary and any problems. Exit with code 1 if there are problems."""
     if as_json:
         print(json.dumps({name: value for name, value in summary.items() if name != "histograms"}))
     else:
@@ -414,12 +414,12 @@ Run = Coroutine[Any, Any, tuple[LoadResult, list[str] | None]]
 
 
 def _run(plan: LoadPlan, work: Run) -> tuple[LoadResult, list[str] | None]:
-    """Run the plan, and return its result and the violations of the log; None if the log is not available.
+    """Run the plan, and return its result and the log violations (None if the log is unavailable).
 
-    Exits with code 1 if the server does not start or cannot be reached.
+    Exits with code 1 if the server fails to start or is unreachable.
     """
     try:
-        # The generator's own collection pauses would be measured as the server's latency.
+        # The generator's own GC pauses would otherwise be counted as server latency.
         with rare_collections():
             return run_process(work)
     except CallError as error:

@@ -1,4 +1,4 @@
-"""Set up a load test's server like a replay's market, and compute a replay's results from its event log."""
+"""Configure a load test's server to match a replay, and compute replay-style results from its event log."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ from services.runtime.settings import Settings
 
 
 def prepare_trace_flags(policy: str, day: Day, folder: Path) -> list[str]:
-    """Return the server options for the day's travel model and time of day. Write the policy file into ``folder``.
+    """Write a policy file to ``folder``, and return server flags that apply the day's travel model and start time.
 
     Raises:
-        PolicyError: The policy cannot be loaded, or does not suit the trace.
+        PolicyError: The policy cannot be loaded or is incompatible with the trace.
     """
     original = policies.load(policy)
     text = f'extends = "{policy}"\n' if policy in policies.preset_names() else Path(policy).read_text("utf-8-sig")
@@ -35,14 +35,14 @@ def prepare_trace_flags(policy: str, day: Day, folder: Path) -> list[str]:
 
 
 async def export_log(settings: Settings, path: Path) -> None:
-    """Write the log of the market that the settings name to a file."""
+    """Export the configured market's event log to a file."""
     with open_log(path, "wb") as file:
         async for event in read_log_events(None, settings, "saving the log"):
             write_event(file, event)
 
 
 def measure_log(path: Path) -> dict[str, Any] | None:
-    """Return the service quality and measures of a log, from its first order to its last, or None without orders."""
+    """Compute service quality and measures between a log's first and last orders. Return None if it has no orders."""
     placed_us = [timestamp_us(event.time) for event in read_log(path) if event.HasField("job_placed")]
     if not placed_us:
         return None

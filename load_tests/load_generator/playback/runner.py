@@ -36,17 +36,17 @@ from services.runtime.progress import ProgressCallback, ignore_progress
 
 # --- Latencies
 
-# The range of a histogram.
+# The range of values that a histogram can record.
 MIN_LATENCY_US = 1
 MAX_LATENCY_US = 120_000_000
-# The significant digits of its values.
+# Histogram precision, in significant digits.
 DIGITS = 3
 PERCENTILES = (50.0, 90.0, 99.0, 99.9)
-# A call that came too late for its job does not count as a failure.
+# A request that arrives too late for its job does not count as a failure.
 TOO_LATE = "FAILED_PRECONDITION"
-# Nor does an answer to an offer that is gone.
+# Nor does an answer to an offer that no longer exists.
 OFFER_GONE = ("Connect/answer", "NOT_FOUND")
-# Failures of the server. All other codes are refusals because of the caller or the content.
+# Server-side failures. Any other code is a rejection caused by the caller or the request's content.
 SERVER_ERRORS = frozenset(
     {"UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "UNKNOWN", "DATA_LOSS", "RESOURCE_EXHAUSTED", "ABORTED"}
 )
@@ -58,11 +58,11 @@ def _new_histogram() -> Any:
 
 @dataclass(slots=True)
 class MethodTally:
-    """The calls of one method.
+    """Statistics for one RPC method.
 
     Attributes:
-        latency: Microseconds from when a call was due to its response.
-        late: Microseconds from when a call was due until it was sent, which is the generator's own delay.
+        latency: Microseconds from each request's scheduled time to its response.
+        late: Microseconds from each request's scheduled time until it was sent, which is the generator's own delay.
     """
 
     calls: int = 0
@@ -73,36 +73,36 @@ class MethodTally:
 
 @dataclass(slots=True)
 class Latencies:
-    """Histograms of all methods. Times are monotonic seconds (``time.monotonic``)."""
+    """Latency histograms for all methods. Times are in monotonic seconds (``time.monotonic``)."""
 
     methods: dict[str, MethodTally] = field(default_factory=dict)
 
     def record_response(self, method: str, due: float, sent: float) -> None:
-        """Record a call that just got its response."""
+        """Record a response that has just arrived."""
         tally = self._count_call(method)
         now = time.monotonic()
         tally.latency.record_value(_to_histogram_us(now - due))
         tally.late.record_value(_to_histogram_us(sent - due))
 
     def record_failure(self, method: str, code: str) -> None:
-        """Record a call that failed with this status code."""
+        """Record a request that failed with the given status code."""
         self._count_call(method).errors[code] += 1
 
     @property
     def calls(self) -> int:
-        """The number of calls."""
+        """The total number of requests."""
         return sum(tally.calls for tally in self.methods.values())
 
     @property
     def server_errors(self) -> int:
-        """The number of calls that failed because of the server."""
+        """The number of requests that failed with a server error."""
         return sum(
             count for tally in self.methods.values() for code, count in tally.errors.items() if code in SERVER_ERRORS
         )
 
     @property
     def refused(self) -> int:
-        """The number of calls that were refused because of their caller or content."""
+        """The number of requests rejected because of their caller or content."""
         return sum(
             count
             for method, tally in self.methods.items()
@@ -111,18 +111,18 @@ class Latencies:
         )
 
     def summary(self) -> dict[str, dict[str, Any]]:
-        """Return counts and percentiles in milliseconds by method."""
+        """Return counts and latency percentiles (in milliseconds) for each method."""
         return {name: _summarise_method(tally) for name, tally in sorted(self.methods.items())}
 
     def get_generator_delay_ms(self) -> float:
-        """Return the p99 of the generator's own delay in sending calls, over all methods."""
+        """Return the generator's p99 send delay across all methods."""
         delays = _new_histogram()
         for tally in self.methods.values():
             delays.add(tally.late)
         return float(delays.get_value_at_percentile(99.0) / 1000)
 
     def encode_histograms(self) -> dict[str, str]:
-        """Return each histogram in the compressed format of HdrHistogram, which its tools can read and merge."""
+        """Encode each latency histogram in HdrHistogram's compressed format, which its tools can read and merge."""
         return {name: tally.latency.encode().decode() for name, tally in sorted(self.methods.items())}
 
     def _count_call(self, method: str) -> MethodTally:
@@ -153,41 +153,41 @@ def _to_histogram_us(seconds: float) -> int:
 
 @dataclass(frozen=True, slots=True)
 class TraceCity:
-    """The travel times of a trace as ``Traffic``."""
+    """Adapts a trace's travel-time model to the ``Traffic`` protocol."""
 
     travel: TravelTime
 
     def nearest(self, latitude: float, longitude: float) -> CityPoint:
-        """Return these coordinates as a point."""
+        """Wrap the coordinates in a ``CityPoint`` without snapping them."""
         return CityPoint(latitude, longitude, -1)
 
     def leg(self, start: CityPoint, end: CityPoint, at_s: float) -> Leg:
-        """Return the distance and the travel time of the trace."""
+        """Return the distance and travel time according to the trace's travel model."""
         return Leg(*self.travel.leg(start.latitude, start.longitude, end.latitude, end.longitude, at_s))
 
 
 # --- The run
 
 REPORT_EVERY_S = 0.5
-# Positions may be at most this old in market seconds, so that matching uses them.
+# The maximum age of a position in market seconds, which keeps it fresh enough for matching.
 MAX_POSITION_AGE_S = 200.0
-# The trace seconds that live jobs get to end after the last request.
+# How long live jobs are given to finish after the last request, in trace seconds.
 TAIL_S = 1_200.0
-# The same for a run without a time limit, whose results should include the longest jobs.
+# The allowance for a run without a time limit, whose results should include even the longest jobs.
 LONG_TAIL_S = 7_200.0
-# Extra couriers who go online in each wall-clock second.
+# How many extra couriers go online per wall-clock second.
 ARRIVALS_PER_S = 100
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoadPlan:
-    """A load test: the trace, the server and the speed.
+    """The parameters of a load test, including its trace, server and speed.
 
     Attributes:
         speed: Trace seconds per wall-clock second.
-        position_every_s: Wall-clock seconds between a courier's positions.
-        limit_s: Wall-clock seconds after which no more jobs are placed; None for the whole trace.
-        extra_couriers: Couriers besides those of the trace, who stay online until the end.
+        position_every_s: Wall-clock seconds between a courier's location updates.
+        limit_s: Wall-clock seconds after which no more jobs are placed, or None to replay the whole trace.
+        extra_couriers: The number of couriers to add to those in the trace. They stay online until the end.
         riders_watch: Whether every client requests a quote and watches their job, as a rider app does.
     """
 
@@ -205,7 +205,7 @@ class LoadPlan:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LoadResult:
-    """The measurements of a run. ``states``: acknowledged jobs by state, plus ``lost`` and ``doubled``."""
+    """A run's results. ``states`` counts the acknowledged jobs by state, plus ``lost`` and ``doubled``."""
 
     target: str
     market_id: str
@@ -216,12 +216,12 @@ class LoadResult:
     max_online: int
     wall_s: float
     states: dict[str, int]
-    # The server's load in a rush hour.
+    # The server's resource usage, for rush-hour runs only.
     usage: dict[str, Any] | None = None
 
 
 def check_playable(behaviour: Behaviour) -> None:
-    """Raise TraceError with the names of the settings that simulated apps cannot play."""
+    """Raise TraceError if the behaviour uses any settings that the simulated apps do not support."""
     couriers = behaviour.couriers
     if names := couriers.find_replay_only():
         advice = "use a behaviour without that" if couriers.supply else "add +live to --behaviour to turn that off"
@@ -234,20 +234,20 @@ async def run_load(
     report: ProgressCallback = ignore_progress,
     until: Callable[[], Coroutine[Any, Any, None]] | None = None,
 ) -> LoadResult:
-    """Play the trace, and wait until its jobs end.
+    """Replay the trace and wait for its jobs to finish.
 
     Args:
-        plan: The trace, the server and the speed.
-        say: Receives each sentence that people should read during the run.
-        report: Receives the progress twice a second.
-        until: Ends the run when it returns. The run then waits for no job to end.
+        plan: The load test's parameters.
+        say: Called with status messages for the user during the run.
+        report: Called with the progress twice per second.
+        until: If given, the run stops as soon as this returns, without waiting for jobs to finish.
 
     Returns:
-        The latencies, the acknowledgements, and the last state of the jobs.
+        The latencies, the acknowledgements and the final job states.
 
     Raises:
-        CallError: The server cannot be reached.
-        TraceError: The usual fares of the behaviour are not in the market's currency.
+        CallError: The server is unreachable.
+        TraceError: The behaviour's usual fares are not in the market's currency.
     """
     load = LoadScenario(plan.target, plan.wallet, len(plan.day.roster) + plan.extra_couriers)
     try:
@@ -262,7 +262,7 @@ async def run_load(
             run,
             [*build_shifts(plan.day, run), *_build_extra_shifts(plan, clock.speed)],
             map(plan.day.build_request, range(len(plan.day.requests))),
-            # The server remembers the request ids of earlier runs.
+            # Use a unique prefix, because the server remembers request IDs from earlier runs.
             reference_prefix=f"{uuid.uuid4().hex[:8]}-",
             position_every_s=min(plan.position_every_s, MAX_POSITION_AGE_S / clock.speed),
         )
@@ -289,7 +289,7 @@ async def run_load(
 
 
 def describe_speeds(clock_speed: float, trace_speed: float) -> str:
-    """Return what it means that a server and a trace run at different speeds."""
+    """Explain the effect of running the server and the trace at different speeds."""
     return (
         f"The server's clock runs at speed {clock_speed:g}, the trace at {trace_speed:g}. For the"
         f" market, couriers therefore drive {trace_speed / clock_speed:g} times as fast as it expects."
@@ -297,7 +297,7 @@ def describe_speeds(clock_speed: float, trace_speed: float) -> str:
 
 
 def prepare_run(plan: LoadPlan, load: LoadScenario, latencies: Latencies) -> RunContext:
-    """Return the shared state of a run, and give a connected scenario the vehicles of the trace."""
+    """Build the run's shared state, and configure a connected scenario with the trace's vehicles."""
     day = plan.day
     behaviour = plan.behaviour
     check_currency(day.trace, behaviour, load.policy.currency_code)
@@ -316,7 +316,7 @@ def prepare_run(plan: LoadPlan, load: LoadScenario, latencies: Latencies) -> Run
 
 
 async def _play(plan: LoadPlan, load: LoadScenario, say: Callable[[str], None]) -> None:
-    """Wait until the jobs are placed, and then until they end: with a limit, at most as long again."""
+    """Wait for the jobs to be placed, then for them to finish. A time limit applies to each phase separately."""
     await load.until_placed(plan.limit_s)
     await load.until_responded()
 
@@ -326,7 +326,7 @@ async def _play(plan: LoadPlan, load: LoadScenario, say: Callable[[str], None]) 
 
 
 def build_shifts(day: Day, run: RunContext) -> list[Shift]:
-    """Return the trace's shifts. Each gets its own courier id and app, because a courier's shifts may overlap."""
+    """Return the trace's shifts. Each has its own courier ID and app, because a courier's shifts may overlap."""
     roster = day.roster
     numbers = roster.number_couriers()
     return [
@@ -344,7 +344,7 @@ def build_shifts(day: Day, run: RunContext) -> list[Shift]:
 
 
 def _build_extra_shifts(plan: LoadPlan, clock_speed: float) -> list[Shift]:
-    """Return the shifts of the extra couriers, who begin one after the other at random pickups of the trace."""
+    """Return staggered shifts for the extra couriers, each starting at a random pickup from the trace."""
     requests = plan.day.requests
     rows = np.random.default_rng(plan.seed).integers(len(requests), size=plan.extra_couriers).tolist()
 

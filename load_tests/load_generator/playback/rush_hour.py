@@ -29,7 +29,7 @@ from services.runtime.event_loop import LATENCY_BUCKETS_S
 START = datetime(2026, 1, 6, 18, tzinfo=UTC)
 LENGTH_S = 3600
 RIDES_PER_COURIER = 3
-# All shifts begin within these first seconds.
+# Shift starts are staggered over this many seconds.
 ARRIVAL_S = 120
 CENTRE = (51.0, 13.0)
 # Standard deviations in degrees of latitude and longitude: 4 km around the centre, and 1.7 km around a pickup.
@@ -38,7 +38,7 @@ TRIP_SPREAD = (0.0153, 0.0243)
 
 
 def build_rush_hour(couriers: int, seed: int, min_length_s: float = 0.0) -> Trace:
-    """Return an hour of rides at a constant rate, or ``min_length_s`` if that is longer, with so many couriers."""
+    """Generate a trace of rides at a constant rate, lasting an hour or ``min_length_s``, whichever is longer."""
     chance = Random(seed)
     length_s = max(LENGTH_S, min_length_s)
     ride_count = round(couriers * RIDES_PER_COURIER * length_s / 3600)
@@ -72,25 +72,25 @@ def build_rush_hour(couriers: int, seed: int, min_length_s: float = 0.0) -> Trac
 
 # --- The server
 
-# Market seconds between two scrapes. The scrapes are part of the load, as those of Prometheus would be.
+# Market seconds between metrics scrapes. Scraping is part of the load, as it would be with Prometheus.
 SCRAPE_EVERY_S = 15
-# The market is steady once, over this many market seconds, the ended jobs are this share of the placed ones.
+# The market is steady once the jobs ended in the last WINDOW_S market seconds reach STEADY_SHARE of those placed.
 WINDOW_S = 300
 STEADY_SHARE = 0.95
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sample:
-    """The server at one moment. Counts and processor times are totals since its start.
+    """A sample of the server's metrics. Counts and CPU times are cumulative since startup.
 
     Attributes:
-        at_s: The time, in monotonic seconds.
-        placed: The number of placed jobs.
-        ended: The number of jobs in a final state.
-        processor_s: The processor time of the server's own process.
-        children_s: That of its child processes: solvers, snapshots and PostgreSQL.
-        memory_bytes: The resident memory of its own process.
-        lags: How often the event loop was late by at most so many seconds.
+        at_s: When the sample was taken, in monotonic seconds.
+        placed: The number of jobs placed.
+        ended: The number of jobs that have reached a final state.
+        processor_s: The CPU time of the main server process.
+        children_s: The CPU time of its child processes: solvers, snapshots and PostgreSQL.
+        memory_bytes: The resident memory of the main process.
+        lags: The event loop lag histogram, as cumulative counts keyed by each bucket's upper bound in seconds.
     """
 
     at_s: float
@@ -103,13 +103,13 @@ class Sample:
 
 
 class ServerWatch:
-    """Measures a server on this machine.
+    """Monitors a local server's resource usage.
 
     Args:
         server: The running server.
         speed: Market seconds per wall-clock second.
-        limit_s: Wall-clock seconds for which to measure. None: until the market is steady, for an hour at most.
-        say: Receives a line of progress after each scrape.
+        limit_s: How long to measure, in wall-clock seconds. None waits for a steady state, for up to a market hour.
+        say: Called with a progress line after each scrape.
     """
 
     def __init__(self, server: ServerProcess, speed: float, limit_s: float | None, say: Callable[[str], None]) -> None:
@@ -120,7 +120,7 @@ class ServerWatch:
         self._samples: list[Sample] = []
 
     async def measure(self) -> None:
-        """Take samples until the time limit. Without one, stop when jobs end as fast as they begin."""
+        """Take samples until the time limit or, if there is none, until jobs finish as fast as they are placed."""
         await self._add_sample()
         end_s = monotonic() + (self._limit_s or LENGTH_S / self._speed)
         while (left_s := end_s - monotonic()) > 0:
@@ -137,7 +137,7 @@ class ServerWatch:
         return summarise_samples(self._samples, WINDOW_S / self._speed)
 
     async def _add_sample(self) -> None:
-        """Read the server's metrics, and the processor time of its children."""
+        """Scrape the server's metrics and read the CPU time of its process tree."""
         async with aiohttp.request("GET", f"http://127.0.0.1:{self._server.http_port}/metrics") as response:
             text = await response.text()
 
@@ -149,7 +149,7 @@ class ServerWatch:
                 if sample.name == "gig_event_loop_lag_seconds_bucket":
                     lags[float(sample.labels["le"])] = sample.value
 
-        # A process that has ended counts in the times of its parent.
+        # The CPU time of a process that has exited is included in its parent's totals.
         tree_s = 0.0
         for pid in list_process_tree(self._server.pid):
             with suppress(psutil.NoSuchProcess):
@@ -172,9 +172,9 @@ class ServerWatch:
 
 
 def summarise_samples(samples: list[Sample], window_s: float) -> dict[str, Any]:
-    """Return the server's load over the last ``window_s`` wall-clock seconds, or over all samples of a shorter run.
+    """Summarise the server's load over the last ``window_s`` wall-clock seconds, or the whole run if it is shorter.
 
-    ``max_stall_ms`` is the upper edge of a histogram's bucket, or None for a stall beyond the last edge.
+    ``max_stall_ms`` is the upper bound of a histogram bucket, or None if a stall exceeded the highest bound.
     """
     last = samples[-1]
     earlier = [sample for sample in samples if sample.at_s <= last.at_s - window_s]
@@ -199,7 +199,7 @@ def summarise_samples(samples: list[Sample], window_s: float) -> dict[str, Any]:
 
 
 def describe_usage(usage: dict[str, Any]) -> str:
-    """Return a result of ``summarise_samples`` in words."""
+    """Format the result of ``summarise_samples`` for display."""
     stall_ms = usage["max_stall_ms"]
     stall = f"over {LATENCY_BUCKETS_S[-1]:g} s" if stall_ms is None else f"at most {stall_ms:g} ms"
     state = "Steady" if usage["steady"] else "Not steady yet"

@@ -28,20 +28,20 @@ from services.runtime.cluster_settings import ClusterSettings
 from services.runtime.nats import connect_nats, flush_all
 from services.runtime.settings import resolve
 
-# The most wall seconds of one wait for the cluster.
+# The timeout for each wait on the cluster, in wall-clock seconds.
 WAIT_LIMIT_S = 150.0
 
 
 class LocalCluster:
-    """A local cluster. Start it in the main thread: PostgreSQL and NATS end when the thread that started them ends.
+    """A local cluster. Start it from the main thread, since PostgreSQL and NATS exit with the thread that started them.
 
     Args:
         folder: An empty directory for all data.
         nats_servers: 1, or 3 for a NATS cluster.
 
     Attributes:
-        edges: The processes of the edges, by name.
-        workers: The processes of the workers, by name.
+        edges: The edge processes, keyed by name.
+        workers: The worker processes, keyed by name.
     """
 
     def __init__(self, folder: Path, nats_servers: int = 1) -> None:
@@ -56,21 +56,21 @@ class LocalCluster:
 
     @property
     def postgres(self) -> EmbeddedPostgres:
-        """The primary of the database."""
+        """The primary database server."""
         return self._first_postgres if self.replication is None else self.replication.primary
 
     @cached_property
     def wallet(self) -> Wallet:
-        """Tokens that all edges accept, signed with their key for development."""
+        """A wallet whose tokens are signed with the development key that all edges share."""
         return Wallet(load_development_issuer(self.folder))
 
     def market_wallet(self, market_id: str) -> Wallet:
-        """Return a wallet whose calls are addressed to this market."""
+        """Return a wallet whose requests are addressed to the given market."""
         return Wallet(self.wallet.issuer, market_id)
 
     @property
     def target(self) -> str:
-        """Return one gRPC address for all edges. A client switches to another edge when its edge stops."""
+        """Return a gRPC target that lists every edge, so that clients fail over when their edge stops."""
         return f"ipv4:{','.join(edge.target for edge in self.edges.values())}"
 
     def start_servers(self) -> None:
@@ -79,12 +79,12 @@ class LocalCluster:
         self.nats.start()
 
     async def add_replica(self) -> None:
-        """Start a synchronous replica of PostgreSQL. Workers that start later know both servers."""
+        """Start a synchronous PostgreSQL replica. Workers started afterwards are configured with both servers."""
         self.replication = ReplicatedPostgres(self.postgres, EmbeddedPostgres(self.folder / "replica"))
         await self.replication.replicate()
 
     async def add_worker(self, name: str, markets: Iterable[str], *flags: str) -> ServerProcess:
-        """Start a worker and wait until it is ready. It serves the markets that no other worker serves."""
+        """Start a worker and wait until it is ready. It claims any of ``markets`` that no other worker is serving."""
         url = self.postgres.dsn if self.replication is None else self.replication.url
         worker_flags = ["--database-url", url]
         for market_id in markets:
@@ -104,7 +104,7 @@ class LocalCluster:
 
     @asynccontextmanager
     async def waiting_for(self, what: str) -> AsyncIterator[None]:
-        """Limit a wait to WAIT_LIMIT_S. Raises ServerFailed with the ends of all logs; later waits raise it at once."""
+        """Time out after WAIT_LIMIT_S, raising ServerFailed with all log tails. Later waits then fail immediately."""
         if self._stuck_reason:
             raise ServerFailed(self._stuck_reason)
 
@@ -116,7 +116,7 @@ class LocalCluster:
             raise ServerFailed(f"{self._stuck_reason}\n{self.tails()}") from error
 
     async def until_redundant(self, workers: Heartbeats, *markets: str) -> None:
-        """Wait until a worker serves each of these markets, and another one stands by. Raises ServerFailed."""
+        """Wait until each market has both an active worker and a standby. Raise ServerFailed on timeout."""
 
         def is_redundant() -> bool:
             return all(workers.find_worker(market_id) and workers.find_standbys(market_id) for market_id in markets)
@@ -125,12 +125,12 @@ class LocalCluster:
             await workers.until(is_redundant)
 
     async def stop(self) -> None:
-        """Stop all processes, edges first. Raises ServerFailed if one does not shut down cleanly."""
+        """Stop the edges, then the workers. Raise ServerFailed if any of them does not shut down cleanly."""
         for process in (*self.edges.values(), *self.workers.values()):
             await process.stop()
 
     def kill(self) -> None:
-        """End everything that still runs."""
+        """Kill any edges and workers that are still running, and stop NATS and PostgreSQL."""
         for process in (*self.edges.values(), *self.workers.values()):
             if process.running:
                 process.kill()
@@ -141,7 +141,7 @@ class LocalCluster:
             self.replication.replica.stop()
 
     def tails(self) -> str:
-        """Return the end of the output of each edge and worker."""
+        """Return the last lines of output from each edge and worker."""
         return "\n".join(
             f"--- {name} ({'running' if process.running else 'ended'})\n{process.tail()}"
             for name, process in (self.edges | self.workers).items()
@@ -157,7 +157,7 @@ class LocalCluster:
 
 @asynccontextmanager
 async def running_cluster(nats_servers: int = 1) -> AsyncIterator[LocalCluster]:
-    """Yield a cluster without edges and workers. Its processes are stopped after the block."""
+    """Yield a cluster that has no edges or workers yet, and stop all its processes on exit."""
     folder = make_data_directory()
     cluster = LocalCluster(folder, nats_servers)
     try:
@@ -173,7 +173,7 @@ async def running_cluster(nats_servers: int = 1) -> AsyncIterator[LocalCluster]:
 
 
 class Heartbeats:
-    """Tracks the latest heartbeat of each worker. ``connection``: an operator's connection to NATS."""
+    """Tracks each worker's latest heartbeat. ``connection`` is a NATS connection with operator credentials."""
 
     def __init__(self, connection: Client) -> None:
         self.connection = connection
@@ -181,25 +181,25 @@ class Heartbeats:
         self._changed = asyncio.Condition()
 
     def find_worker(self, market_id: str) -> str:
-        """Return the worker that serves a market, or an empty string."""
+        """Return the ID of the worker serving a market, or an empty string if there is none."""
         presence = find_owners(list(self._latest.values())).get(market_id)
         return "" if presence is None else presence.process_id
 
     def find_standbys(self, market_id: str) -> list[str]:
-        """Return the workers that stand by for a market."""
+        """Return the IDs of a market's standby workers."""
         return [presence.process_id for presence in find_standbys(list(self._latest.values()), market_id)]
 
     def forget(self, worker_id: str) -> None:
-        """Forget a worker that was ended, until its next heartbeat."""
+        """Forget a stopped worker until it sends another heartbeat."""
         self._latest.pop(worker_id, None)
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Wait for a heartbeat after which the condition is true."""
+        """Wait until ``condition`` is true, rechecking it after each heartbeat."""
         async with self._changed:
             await self._changed.wait_for(condition)
 
     async def receive(self, message: Msg) -> None:
-        """Note a heartbeat."""
+        """Record a heartbeat."""
         presence = bus_pb.Presence.FromString(message.data)
         self._latest[presence.process_id] = presence
         async with self._changed:
@@ -208,7 +208,7 @@ class Heartbeats:
 
 @asynccontextmanager
 async def track_heartbeats(nats: str) -> AsyncIterator[Heartbeats]:
-    """Follow the workers during the block. ``nats``: URLs of the servers, with the operator's password."""
+    """Track worker heartbeats within the block. ``nats`` is the list of server URLs, with the operator's password."""
     connection = await connect_nats(resolve({"nats": nats}, kind=ClusterSettings), "operator")
     try:
         tracker = Heartbeats(connection)

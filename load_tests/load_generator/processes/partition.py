@@ -14,13 +14,13 @@ from services.runtime.tasks import end_tasks
 
 
 class Wire:
-    """A TCP relay that can stop relaying without closing anything.
+    """A TCP relay that can stop forwarding data without closing its connections.
 
     Args:
         upstream: A local port, or the path of a Unix socket.
 
     Attributes:
-        cut: Whether data is held back until ``heal``, as TCP does while packets are lost.
+        cut: If true, data is buffered until ``heal`` is called, mimicking TCP during packet loss.
     """
 
     def __init__(self, upstream: int | Path) -> None:
@@ -28,10 +28,10 @@ class Wire:
         self._server: asyncio.Server
         self._tasks: set[asyncio.Task[None]] = set()
         self._sinks: list[asyncio.StreamWriter] = []
-        # Data that arrived during the cut. None: the end of the connection.
+        # Data received while the wire is cut. None marks the end of a connection.
         self._held: list[tuple[asyncio.StreamWriter, bytes | None]] = []
         self.cut = False
-        # Set when the server ends a connection.
+        # Set when the server closes a connection.
         self.ended_by_server = asyncio.Event()
 
     @property
@@ -45,11 +45,11 @@ class Wire:
         return f"127.0.0.1:{self.port}"
 
     async def open(self) -> None:
-        """Accept connections."""
+        """Start accepting connections."""
         self._server = await asyncio.start_server(self._relay, "127.0.0.1", 0)
 
     def heal(self) -> None:
-        """Resume relaying, starting with the data that was held back."""
+        """Resume forwarding, starting with the buffered data."""
         self.cut = False
         held = self._held
         self._held = []
@@ -57,12 +57,12 @@ class Wire:
             _pass_on(sink, data)
 
     def drop(self) -> None:
-        """Reset all connections. Clients can connect again."""
+        """Reset all connections. Clients can still reconnect."""
         for sink in self._sinks:
             sink.transport.abort()
 
     async def close(self) -> None:
-        """End all connections."""
+        """Stop listening and close all connections."""
         self._server.close()
         await end_tasks(self._tasks)
         for sink in self._sinks:
@@ -73,7 +73,7 @@ class Wire:
         self._sinks.append(writer)
         try:
             from_server, to_server = await self._connect()
-        except OSError:  # the server does not run
+        except OSError:  # The server is not running.
             writer.close()
             return
         self._sinks.append(to_server)
@@ -123,17 +123,17 @@ async def wire_to(upstream: int | Path) -> AsyncIterator[Wire]:
         await wire.close()
 
 
-# --- The network of one worker
+# --- A worker's network
 
 
 @dataclass(frozen=True, slots=True)
 class Network:
-    """A worker's relays.
+    """The relays between a worker and the services it depends on.
 
     Attributes:
-        nats: A relay to each NATS server.
+        nats: One relay per NATS server.
         postgres: The relay to the database.
-        flags: The options that make the worker use them.
+        flags: The command-line flags that route the worker through these relays.
     """
 
     nats: list[Wire]
@@ -146,7 +146,7 @@ async def open_network(cluster: LocalCluster) -> AsyncIterator[Network]:
     """Yield relays to the NATS servers and to PostgreSQL."""
     async with AsyncExitStack() as stack:
         nats = [await stack.enter_async_context(wire_to(port)) for port in cluster.nats.ports]
-        # The URL ends with "?host=" and the folder of the socket.
+        # The DSN ends with "?host=" followed by the socket directory.
         socket_file = Path(cluster.postgres.dsn.rpartition("=")[2], ".s.PGSQL.5432")
         postgres = await stack.enter_async_context(wire_to(socket_file))
 
@@ -157,7 +157,7 @@ async def open_network(cluster: LocalCluster) -> AsyncIterator[Network]:
 
 @asynccontextmanager
 async def interrupt_wires(*wires: Wire) -> AsyncIterator[None]:
-    """Interrupt connections during the block, without closing them."""
+    """Cut the wires for the duration of the block, without closing their connections."""
     for wire in wires:
         wire.cut = True
     try:

@@ -21,11 +21,11 @@ CHECK_EVERY_S = 0.05
 
 
 class ReplicatedPostgres:
-    """Two PostgreSQL servers. A promotion swaps them.
+    """A PostgreSQL primary and its replica. Promotion swaps their roles.
 
     Args:
-        primary: A server that runs.
-        replica: A server that is not started yet.
+        primary: A running server.
+        replica: A server that has not been started yet.
     """
 
     def __init__(self, primary: EmbeddedPostgres, replica: EmbeddedPostgres) -> None:
@@ -35,13 +35,13 @@ class ReplicatedPostgres:
 
     @property
     def url(self) -> str:
-        """Return a URL with both servers, the primary first."""
-        # Each server's URL ends with "?host=" and the folder of its socket.
+        """Return a multi-host URL that lists both servers, primary first."""
+        # Each server's DSN ends with "?host=" followed by its socket directory.
         hosts = ",".join(quote(server.dsn.rpartition("=")[2], safe="") for server in (self.primary, self.replica))
         return f"postgresql://gig@{hosts}/postgres?target_session_attrs=read-write"
 
     async def replicate(self) -> None:
-        """Make the replica a synchronous copy of the primary. After a promotion, this ends the old primary."""
+        """Rebuild the replica as a synchronous standby. After a promotion, this first stops the old primary."""
         if self.replica.alive:
             os.kill(self.replica.pid, signal.SIGQUIT)
         while self.replica.alive:
@@ -60,7 +60,7 @@ class ReplicatedPostgres:
 
     @contextmanager
     def paused_primary(self) -> Iterator[None]:
-        """Pause all processes of the primary during the block. Its connections stay open."""
+        """Suspend all the primary's processes for the duration of the block, leaving its connections open."""
         server = psutil.Process(self.primary.pid)
         server.suspend()
         processes = [server, *server.children()]
@@ -71,7 +71,7 @@ class ReplicatedPostgres:
             _signal(processes, signal.SIGCONT)
 
     async def promote(self) -> None:
-        """Make the replica the primary, and do nothing about the old one."""
+        """Promote the replica to primary, without stopping or fencing the old primary."""
         await run_sql(self.replica, "SELECT pg_promote()")
         self.primary, self.replica = self.replica, self.primary
 
@@ -93,7 +93,7 @@ def _signal(processes: list[psutil.Process], number: signal.Signals) -> None:
 
 
 async def run_sql(server: EmbeddedPostgres, *statements: str) -> Any:
-    """Run statements, and return the value of the last one."""
+    """Execute SQL statements and return the value of the last one."""
     connection = await asyncpg.connect(server.dsn)
     try:
         values = [await connection.fetchval(statement) for statement in statements]

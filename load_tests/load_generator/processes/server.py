@@ -27,31 +27,31 @@ from services.local.postgres import EmbeddedPostgres
 from services.runtime.process import end_with_parent
 
 READY_LIMIT_S = 90.0
-# The last line of a failed command begins with this.
+# The prefix of the error message that a failed command prints as its last line.
 ERROR_PREFIX = "gig: "
 STOP_LIMIT_S = 60.0
 
 
 class ServerFailed(RuntimeError):
-    """The server did not start or did not shut down cleanly. The message contains the end of its output."""
+    """The server failed to start or to shut down cleanly. The message includes the tail of its output."""
 
 
 class ServerProcess:
-    """One server process.
+    """A server running as a child process.
 
-    The server has its own process group, so that the parent handles Ctrl-C. If the parent is killed, the server shuts
-    down.
+    The server runs in its own process group, so that Ctrl-C is handled by the parent. It shuts down if the parent is
+    killed.
 
     Args:
-        *flags: The options of its command.
-        data_dir: Its data directory, or None to leave that option out.
-        output: The file to which it appends all output.
-        role: Its command: serve, edge or worker.
+        *flags: Command-line flags for the server.
+        data_dir: The data directory, or None to omit ``--data-dir``.
+        output: The file that stdout and stderr are appended to.
+        role: The subcommand to run: serve, edge or worker.
     """
 
-    # The arguments with which Python runs the `gig` command.
+    # The Python interpreter arguments that launch the `gig` command.
     launcher: ClassVar[tuple[str, ...]] = ("-m", "services")
-    # Options of every server; a server's own options override them.
+    # Flags passed to every process except edges. An instance's own flags take precedence.
     common_flags: ClassVar[tuple[str, ...]] = ()
 
     def __init__(self, *flags: str, data_dir: Path | None, output: Path, role: str = "serve") -> None:
@@ -71,23 +71,23 @@ class ServerProcess:
 
     @cached_property
     def wallet(self) -> Wallet:
-        """Tokens that the server accepts, signed with its key for development."""
+        """A wallet whose tokens are signed with the server's development key."""
         assert self.data_dir is not None, "the key is in the data directory"
         return Wallet(load_development_issuer(self.data_dir))
 
     @property
     def running(self) -> bool:
-        """Whether the process runs."""
+        """Whether the process is running."""
         return self._process is not None and self._process.returncode is None
 
     @property
     def pid(self) -> int:
-        """The id of the process."""
+        """The process ID."""
         assert self._process is not None, "start it first"
         return self._process.pid
 
     async def start(self) -> None:
-        """Start the server and wait until it is ready. Raises ServerFailed."""
+        """Start the server and wait until it is ready. Raise ServerFailed if it exits or times out."""
         with tempfile.TemporaryDirectory(prefix="gig-ready-") as folder:
             ready_file = Path(folder, "ready.json")
             command = [sys.executable, *self.launcher, self._role]
@@ -130,7 +130,7 @@ class ServerProcess:
         raise ServerFailed(f"the server was not ready after {READY_LIMIT_S:g} s:\n{self.tail()}")
 
     def _explain_exit(self) -> str:
-        """Return the server's error message, or the end of its output if there is none."""
+        """Return the server's error message, falling back to the tail of its output."""
         tail = self.tail()
         sentence = tail.rpartition("\n")[2]
         if sentence.startswith(ERROR_PREFIX):
@@ -140,7 +140,7 @@ class ServerProcess:
         return f"the server ended with code {self._process.returncode}:\n{tail}"
 
     async def stop(self) -> None:
-        """Let the server finish its calls and exit. Raises ServerFailed if it does not exit with code 0."""
+        """Shut the server down gracefully. Raise ServerFailed if it does not exit with code 0."""
         if self._process is None or not self.running:
             return
 
@@ -161,23 +161,23 @@ class ServerProcess:
                 os.kill(pid, signal.SIGKILL)
 
     async def crash(self) -> None:
-        """Kill the server if it still runs, and wait until it has ended."""
+        """Kill the server if it is still running, and wait for it to exit."""
         if self.running:
             self.kill()
             await self.wait()
 
     async def wait(self) -> int:
-        """Wait for the end of the process, and return its exit code."""
+        """Wait for the process to exit, and return its exit code."""
         assert self._process is not None, "start it first"
         return await self._process.wait()
 
     def tail(self) -> str:
-        """Return the end of the output."""
+        """Return the last lines of the server's output."""
         return "\n".join(self.output.read_text("utf-8-sig", errors="replace").splitlines()[-15:])
 
 
 def list_process_tree(pid: int) -> list[int]:
-    """Return the process and all its descendants, the process first."""
+    """Return ``pid`` followed by the PIDs of all its descendants."""
     try:
         return [pid, *(child.pid for child in psutil.Process(pid).children(recursive=True))]
     except psutil.NoSuchProcess:
@@ -185,18 +185,18 @@ def list_process_tree(pid: int) -> list[int]:
 
 
 def clean_environment() -> dict[str, str]:
-    """Return the environment without GIG_ settings, so that only the flags count. Keep the folder of PostgreSQL."""
+    """Return the environment without GIG_ settings (except GIG_POSTGRES_BIN), so that only flags take effect."""
     exempt_name = "GIG_POSTGRES_BIN"
     environment = {
         name: value for name, value in os.environ.items() if name == exempt_name or not name.startswith("GIG_")
     }
-    # An empty file of settings, instead of one in the current folder.
+    # Use an empty config file, so that any in the working directory is ignored.
     return environment | {"GIG_CONFIG": os.devnull}
 
 
 # --- Temporary servers
 
-# Options of a server without practical limits on calls.
+# Flags that effectively disable the server's rate and concurrency limits.
 UNLIMITED = (
     "--calls-per-second=1000000",
     "--capacity=1000000",
@@ -206,21 +206,21 @@ UNLIMITED = (
 
 
 def prepare_city_flags(city: City, policy: str, speed: float, zones_file: Path) -> tuple[str, ...]:
-    """Return the options of a market for a simulated city. Write ``zones_file``, and a policy beside it."""
+    """Write ``zones_file`` and a policy file next to it, and return the server flags for a simulated city."""
     zones_file.write_text(city.zones_geojson, "utf-8")
     adapted_policy = adapt_policy_to_speed(policy, speed, zones_file.parent)
     return "--clock-speed", f"{speed:g}", "--zones", str(zones_file), "--policy", adapted_policy
 
 
 def make_scratch_directory() -> Path:
-    """Return a new temporary directory. The database's user can read it, even if this process runs as root."""
+    """Create a temporary directory that the database user can read, even if this process is running as root."""
     folder = Path(tempfile.mkdtemp(prefix="gig-bench-"))
     os.chmod(folder, 0o755)
     return folder
 
 
 def make_data_directory() -> Path:
-    """Return a temporary directory with an empty database, on which a server starts faster."""
+    """Create a temporary data directory with a pre-initialised database, which speeds up server startup."""
     return copy_empty_database(make_scratch_directory())
 
 
@@ -232,7 +232,7 @@ def copy_empty_database(folder: Path) -> Path:
 
 @cache
 def empty_database() -> Path:
-    """Return an empty database. It is created once per process and removed when the process ends."""
+    """Return the path of an empty database, which is created once per process and removed on exit."""
     folder = make_scratch_directory()
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
 
@@ -244,9 +244,9 @@ def empty_database() -> Path:
 
 @asynccontextmanager
 async def running_server(*flags: str) -> AsyncIterator[ServerProcess]:
-    """Yield a server with a temporary data directory and without limits for clients.
+    """Yield a running server with a temporary data directory and no per-client limits.
 
-    It is stopped after the block, or killed if the block fails.
+    The server is stopped when the block exits, or killed if the block raises an exception.
     """
     folder = make_data_directory()
     policy = adapt_policy_to_speed("plain", 1.0, folder)

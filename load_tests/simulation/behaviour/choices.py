@@ -26,30 +26,30 @@ from load_tests.simulation.behaviour.settings import (
 
 
 def draw_answer_delay_s(model: Answer, seed: int, courier: int, job: int) -> float | None:
-    """Return the seconds until the courier answers, or None for an offer that gets no answer."""
+    """Draw the courier's response time in seconds, or return None if they ignore the offer."""
     if model.silent_share and draw(seed, RngStream.SILENCE, courier, job) < model.silent_share:
         return None
-    if not (model.median_s and model.sigma):  # a fixed delay needs no draw, which is slow
+    if not (model.median_s and model.sigma):  # Draws are slow, so skip them for a fixed delay.
         return model.median_s
     return lognormal_quantile(model.median_s, model.sigma, draw(seed, RngStream.ANSWER_DELAY, courier, job))
 
 
 def draw_patience_s(model: Patience, seed: int, job: int) -> float:
-    """Return how long a client waits for a courier; infinite if they never give up."""
+    """Draw how long a client will wait for a courier, or return infinity if they never give up."""
     if model.scale_s is None:
         return float("inf")
     return model.scale_s * float(np.power(-log(1 - draw(seed, RngStream.PATIENCE, job)), 1 / model.shape))
 
 
 def draw_boarding_s(model: Boarding, seed: int, job: int) -> float:
-    """Return the seconds that a job takes at the pickup."""
+    """Draw the time spent at the pickup, in seconds."""
     if not model.median_s:
         return 0.0
     return lognormal_quantile(model.median_s, model.sigma, draw(seed, RngStream.BOARDING, job))
 
 
 def draw_ready_us(model: Ready, seed: int, job: int, requested_us: int, stated_us: int) -> int:
-    """Return when a job is really ready. Times in microseconds, 0 if none is stated."""
+    """Draw a job's actual ready time in microseconds, or return 0 if it has no stated ready time."""
     if not (model.error_sd_s and stated_us):
         return stated_us
 
@@ -58,7 +58,7 @@ def draw_ready_us(model: Ready, seed: int, job: int, requested_us: int, stated_u
 
 
 def draw_leg_factor(model: Legs, seed: int, job: int, purpose: int, stop_id: int) -> float:
-    """Return the factor on the travel time to a stop. It is the same for whichever courier drives there."""
+    """Draw the travel time multiplier for the leg to a stop. It does not depend on which courier drives the leg."""
     if not model.sigma:
         return model.median
     return lognormal_quantile(
@@ -67,7 +67,7 @@ def draw_leg_factor(model: Legs, seed: int, job: int, purpose: int, stop_id: int
 
 
 def follows_advice(model: Advice, seed: int, courier: int, at_us: int) -> bool:
-    """Return whether a courier follows a nudge. The draw depends on courier and minute, not on the nudge."""
+    """Return whether a courier follows a nudge. The draw is keyed by courier and minute, rather than by nudge."""
     return draw(seed, RngStream.ADVICE, courier, at_us // (60 * SECOND)) < model.followed_share
 
 
@@ -77,37 +77,37 @@ def is_multi_homing(model: OutsideWork, seed: int, courier: int) -> bool:
 
 
 def draw_outside_offer_s(model: OutsideWork, seed: int, courier: int, idle_period: int) -> float:
-    """Return the seconds from the start of an idle period until another platform has work for the courier."""
+    """Draw the time from the start of an idle period until another platform offers the courier a job, in seconds."""
     if not model.per_idle_hour:
         return float("inf")
     return -log(1 - draw(seed, RngStream.OUTSIDE_WORK, courier, idle_period)) / model.per_idle_hour * 3600
 
 
 def draw_outside_work_s(model: OutsideWork, seed: int, courier: int, idle_period: int) -> float:
-    """Return how long a job for another platform takes."""
+    """Draw the duration of a job on another platform, in seconds."""
     return lognormal_quantile(
         model.median_minutes * 60, model.sigma, draw(seed, RngStream.OUTSIDE_TIME, courier, idle_period)
     )
 
 
 def draw_traits(model: Traits, seed: int, courier: int) -> tuple[float, str]:
-    """Return a courier's quality in stars (0, or less for poor work) and group ("A" or "B")."""
+    """Draw a courier's quality in stars (0, or negative for poor work) and their group ("A" or "B")."""
     quality = -model.poor_stars if draw(seed, RngStream.QUALITY, courier) < model.poor_share else 0.0
     group = "B" if draw(seed, RngStream.GROUP, courier) < model.group_b_share else "A"
     return quality, group
 
 
 def pick_stars(model: StarShares, uniform: float) -> int:
-    """Return the stars from 1 to 5 that a uniform draw stands for, or 0 for no rating."""
+    """Map a uniform draw to a rating of 1 to 5 stars, or to 0 for no rating."""
     if uniform >= model.share:
         return 0
 
-    # Below ``share`` the draw is still uniform, so scale it back to the range from 0 to 1.
+    # The draw is uniform on [0, share), so rescale it to [0, 1).
     return 1 + bisect_right(list(accumulate(model.stars[:-1])), uniform / model.share)
 
 
 def draw_stars(behaviour: Behaviour, seed: int, job: int, client_id: str, courier: int, wait_s: float) -> int:
-    """Return the client's rating from 1 to 5, or 0 for none. ``wait_s``: until the courier came to the pickup."""
+    """Draw the client's rating from 1 to 5, or 0 for no rating. ``wait_s`` is the wait for the courier to arrive."""
     model = behaviour.clients.ratings
     stars = pick_stars(model, draw(seed, RngStream.RATING, job))
     if not stars:

@@ -16,24 +16,24 @@ from load_tests.simulation.behaviour.settings import Behaviour
 
 @dataclass(slots=True, kw_only=True)
 class Request:
-    """One request of a trace or a city. Times are in microseconds of the simulated day, 0 if there is none.
+    """A request from a trace or a simulated city. Times are in microseconds of simulated time, or 0 if unset.
 
     Attributes:
-        number: The key of all draws about the request.
-        places: Latitude and longitude of the pickup, then of the drop-off.
-        labels: The names of these two places.
-        load: What the courier picks up; None for the market's default.
+        number: The key for all random draws about this request.
+        places: The pickup's latitude and longitude, followed by the drop-off's.
+        labels: The names of the pickup and the drop-off.
+        load: What the courier picks up, or None for the market's default.
         stops: The intermediate stops.
-        ready_us: The earliest pickup.
-        pickup_before_us: The latest pickup.
-        dropoff_after_us: The earliest drop-off.
-        promise_us: The latest drop-off.
-        pickup_service_us: The stay at the pickup, or None if the order does not state it.
-        dropoff_service_us: The same for the drop-off.
-        trip_us: The recorded duration of the trip.
-        boarding_us: The recorded time for boarding.
+        ready_us: The earliest pickup time.
+        pickup_before_us: The latest pickup time.
+        dropoff_after_us: The earliest drop-off time.
+        promise_us: The latest drop-off time.
+        pickup_service_us: The service time at the pickup, or None if the order does not specify one.
+        dropoff_service_us: The service time at the drop-off, or None if the order does not specify one.
+        trip_us: The recorded trip duration.
+        boarding_us: The recorded boarding time.
         tip_minor: The recorded tip.
-        ratings: The recorded ratings, without ids; None if people draw them.
+        ratings: The recorded ratings, without IDs, or None to draw ratings at random.
     """
 
     number: int
@@ -58,7 +58,7 @@ class Request:
 
 
 def build_spec(request: Request, behaviour: Behaviour, policy: policy_pb.Policy) -> job_pb.JobSpec:
-    """Return the order of a request."""
+    """Build the job spec for a request."""
     spec = job_pb.JobSpec(kind=request.kind, load=request.load, stops=request.stops)
     start = spec.pickup.position
     end = spec.dropoff.position
@@ -74,7 +74,7 @@ def build_spec(request: Request, behaviour: Behaviour, policy: policy_pb.Policy)
     if request.dropoff_after_us:
         set_time(spec.dropoff_after, request.dropoff_after_us)
 
-    # The market refuses a window that ends before the stop can begin, so move such an end to just after that time.
+    # The market rejects a window that closes before the stop can start, so extend such windows to just after that time.
     if request.pickup_before_us:
         earliest_us = max(request.at_us, request.ready_us) + SECOND
         set_time(spec.pickup_before, max(request.pickup_before_us, earliest_us))
@@ -91,7 +91,7 @@ def build_spec(request: Request, behaviour: Behaviour, policy: policy_pb.Policy)
 
 
 def _get_default_goods(request: Request, policy: policy_pb.Policy) -> types_pb.Goods.ValueType:
-    """Return what a delivery carries if the trace does not say. Without a ready time, it is ready when ordered."""
+    """Return a delivery's goods type when the trace omits it. With no ready time, the goods are ready when ordered."""
     if policy.jobs.goods == PARCEL:
         return PARCEL
     return types_pb.GOODS_MEAL if request.ready_us else types_pb.GOODS_EXPRESS

@@ -21,10 +21,10 @@ from load_tests.simulation.behaviour.orders import Request
 from load_tests.simulation.behaviour.protocol import Accept, Cancel, Order, build_behaviour
 from load_tests.simulation.behaviour.settings import Behaviour
 
-# The states of a job in which its client may give up.
+# The job states in which a client may give up.
 WAITING = (lifecycle.QUEUED, lifecycle.OFFERED, lifecycle.SCHEDULED)
 GIVE_UP_REASON = "waited too long"
-# The wait that a client assumes if the market expects no courier in the area. It is a guess.
+# The wait that a client assumes when the market has no estimate for the area. This value is a guess.
 UNKNOWN_WAIT_S = 1200.0
 # A client with more patience than this never gives up.
 MAX_PATIENCE_US = 366 * DAY_US
@@ -32,14 +32,14 @@ MAX_TAGGED_STARS = 3
 
 
 class Population:
-    """The clients and couriers of a market. ``courier`` and ``row`` are the numbers of a courier and a request.
+    """A market's simulated people. In its methods, ``courier`` is a courier number and ``row`` is a request number.
 
     Args:
-        behaviour: The parameters of their choices.
-        seed: The seed of all draws.
+        behaviour: The parameters of the behaviour models.
+        seed: The seed for all random draws.
         policy: The market's policy.
-        plugin: Replaces the built-in probabilities.
-        pace: Market seconds for each second of the simulated day.
+        plugin: A behaviour plugin that overrides the built-in probabilities.
+        pace: Market seconds per second of the simulated day.
     """
 
     def __init__(
@@ -54,7 +54,7 @@ class Population:
         self._unit = get_minor_units_per_unit(policy.currency_code)
 
     def will_order(self, row: int, job: job_pb.Job, usual_minor: float, wait_s: float | None, now_us: int) -> bool:
-        """Return whether the client orders a priced job. ``wait_s``: as the market announces it, if it does."""
+        """Return whether the client orders a priced job. ``wait_s`` is the market's wait estimate, if it has one."""
         if wait_s is None:
             wait_s = UNKNOWN_WAIT_S
         ready_in_s = max(_get_wait_start_us(job) - now_us, 0) / SECOND / self.pace
@@ -70,7 +70,7 @@ class Population:
         return draw(self.seed, RngStream.ORDER, row) < self.probability(choice)
 
     def _draw_give_up_us(self, row: int, job: job_pb.Job) -> int | None:
-        """Return the market time at which the client cancels a job without a courier, or None if it ends first."""
+        """Draw the market time at which the client cancels an unassigned job, or None if it would expire first."""
         model = self.behaviour.clients.patience
         is_delivery = job.kind == types_pb.JOB_KIND_DELIVERY
         max_wait_us = MAX_PATIENCE_US if is_delivery else duration_us(self.policy.jobs.max_wait)
@@ -91,7 +91,7 @@ class Population:
         return max(timestamp_us(job.place_time), _get_wait_start_us(job), _announced_pickup_us(job)) + patience_us
 
     def list_cancellations(self, row: int, job: job_pb.Job) -> list[tuple[int, Collection[int]]]:
-        """Return the market times at which the client cancels a job, each with the job states in which they do so."""
+        """Return (market time, states) pairs. At each time, the client cancels if the job is in one of those states."""
         give_up_us = self._draw_give_up_us(row, job)
         if give_up_us is None:
             return []
@@ -103,13 +103,13 @@ class Population:
         return [(give_up_us, WAITING), (last_us, {*WAITING, job_pb.JOB_STATE_ASSIGNED})]
 
     def draw_answer_delay_us(self, offer: offer_pb.Offer, courier: int, row: int) -> int | None:
-        """Return the market microseconds until the courier answers, or None if the offer times out first."""
+        """Draw the courier's response time in market microseconds, or return None if the offer would time out."""
         delay_s = choices.draw_answer_delay_s(self.behaviour.couriers.answer, self.seed, courier, row)
         if delay_s is None:
             return None
 
         delay_us = round(delay_s * self.pace * SECOND)
-        # An offer of a reservation can have no time to answer.
+        # A reservation offer may not have a timeout.
         return None if 0 < duration_us(offer.time_to_answer) <= delay_us else delay_us
 
     def will_accept(
@@ -123,7 +123,7 @@ class Population:
     ) -> bool:
         """Return whether the courier accepts an offer.
 
-        ``waited_s`` is in market seconds since they became free. Only plugins read ``time_s`` and ``completed_jobs``.
+        ``waited_s`` is the courier's idle time in market seconds. Only plugins use ``time_s`` and ``completed_jobs``.
         """
         choice = Accept(
             courier=courier,
@@ -141,9 +141,9 @@ class Population:
         return probability == 1 or draw(self.seed, RngStream.ACCEPTANCE, courier, row) < probability
 
     def draw_pickup_us(self, request: Request, arrive_us: int) -> int:
-        """Return when a job is ready and on board, if its courier arrives at this time of the simulated day.
+        """Draw the pickup time for a courier who arrives at ``arrive_us``. Both are times in the simulated day.
 
-        A stay that the order states begins when the job is ready, and replaces the recorded or drawn boarding.
+        If the order specifies a service time, it starts once the job is ready and replaces the boarding time.
         """
         model = self.behaviour.clients
         row = request.number
@@ -155,7 +155,7 @@ class Population:
         return max(arrive_us + boarding_us, actual_ready_us)
 
     def draw_ratings(self, request: Request, job: job_pb.Job, courier: int) -> Iterator[RateJobRequest]:
-        """Yield both sides' ratings of a completed job, without ids. Recorded ratings have priority."""
+        """Yield both parties' ratings for a completed job, without IDs. Recorded ratings take precedence."""
         if request.ratings is not None:
             yield from request.ratings
             return
@@ -174,7 +174,7 @@ class Population:
             yield RateJobRequest(rater=job_pb.ACTOR_COURIER, stars=stars)
 
     def draw_tip_minor(self, request: Request) -> int:
-        """Return the tip for a completed job in minor units, or 0. A recorded tip has priority."""
+        """Draw the tip for a completed job in minor units, or 0 for no tip. A recorded tip takes precedence."""
         model = self.behaviour.clients.tips
         if request.tip_minor > 0 or not model.share:
             return max(request.tip_minor, 0)
@@ -184,7 +184,7 @@ class Population:
 
 
 def _get_wait_start_us(job: job_pb.Job) -> int:
-    """Return from when a client counts the wait for a courier: the job's ready time, or the promise of a parcel."""
+    """Return when the client starts waiting for a courier: the job's ready time or, for a parcel, its promised time."""
     return timestamp_us(job.promise_time) if job.goods == PARCEL else ready_us(job)
 
 

@@ -171,12 +171,12 @@ def _compute_accept_probability(offer: Accept) -> float:
 
 
 def _compute_work_probability(work: Work) -> float:
-    supply = 1.0  # Couriers at work, as a multiple of those on the recorded day.
+    supply = 1.0  # The number of working couriers, relative to the recorded day.
     if work.model is not None and work.usual_hourly:
         supply = (work.expected_hourly / work.usual_hourly) ** work.model.elasticity
 
     if work.is_reserve:
-        supply -= 1  # Reserves provide only the supply beyond the recorded one.
+        supply -= 1  # Reserves only cover supply in excess of the recorded level.
     return min(max(supply, 0.0), 1.0)
 
 
@@ -191,7 +191,7 @@ def _compute_order_probability(order: Order) -> float:
 
 
 def build_behaviour(plugin: Plugin | None) -> Callable[[Choice], float]:
-    """Return the function that a replay asks. With a plug-in, it raises PluginError for a wrong result."""
+    """Return the probability function for a replay. It raises PluginError if a plugin returns an invalid result."""
     if plugin is None:
         return built_in_behaviour
     return lambda choice: plugin.call(choice, _validate_probability, _describe_choice(choice))

@@ -22,16 +22,16 @@ Amount = Annotated[int, Field(ge=0, le=1_000_000_000)]
 
 
 class Model(BaseModel):
-    """Base of all settings. It refuses unknown fields."""
+    """The base class for behaviour settings. Unknown fields are rejected."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
 
 class Acceptance(Model):
-    """Whether a courier accepts an offer: always, or with a probability by a logit model.
+    """The offer acceptance model: couriers either always accept, or accept with a probability given by a logit model.
 
-    P(accept) = 1 / (1 + exp(-u)), where u = intercept + pay_per_hour x (pay for each hour until the drop-off, in units
-    of the currency) + pickup_minutes x (minutes to the pickup) + waited_minutes x (minutes since the courier was free).
+    P(accept) = 1 / (1 + exp(-u)), where u = intercept + pay_per_hour x (hourly pay up to the drop-off, in major
+    currency units) + pickup_minutes x (minutes to the pickup) + waited_minutes x (minutes the courier has been idle).
     """
 
     model: Literal["always", "logit"] = "always"
@@ -42,7 +42,7 @@ class Acceptance(Model):
 
 
 class Answer(Model):
-    """Seconds until a courier answers an offer: lognormal. ``silent_share``: the share of offers without an answer."""
+    """A courier's lognormal response time in seconds. ``silent_share`` is the share of offers that go unanswered."""
 
     median_s: NonNegative = 0.0
     sigma: NonNegative = 0.0
@@ -50,14 +50,14 @@ class Answer(Model):
 
 
 class Chains(Model):
-    """Shifts that are inferred from trips: each is a chain of trips that one vehicle can drive in turn.
+    """Settings for inferring shifts from trips. Each shift is a chain of trips that one vehicle could drive in turn.
 
     Attributes:
-        longest_gap_minutes: The longest time between two trips.
-        longest_drive_minutes: The longest drive between two trips.
-        longest_hours: No trip begins more than this long after the first one.
-        margin_minutes: The shift begins this long before the first pickup, and ends as long after the last drop-off.
-        shifts_per_courier: The mean number of shifts that a courier works.
+        longest_gap_minutes: The maximum time between consecutive trips.
+        longest_drive_minutes: The maximum driving time between consecutive trips.
+        longest_hours: The maximum time from a shift's first trip to the start of its last.
+        margin_minutes: The padding added to a shift before its first pickup and after its last drop-off.
+        shifts_per_courier: The mean number of shifts per courier.
     """
 
     longest_gap_minutes: Minutes = 60.0
@@ -68,14 +68,14 @@ class Chains(Model):
 
 
 class Shifts(Model):
-    """Shifts for traces that do not record them.
+    """Settings for generating shifts when a trace does not include them.
 
-    The length of a shift is normally distributed, with at least one hour. Each shift covers the time of a random
-    request.
+    Shift lengths are normally distributed, with a minimum of one hour. Each shift is positioned to cover a randomly
+    chosen request.
 
     Attributes:
-        couriers: The number of couriers; None for as many as give ``utilisation`` in the busiest hour.
-        chains: Infer the shifts and vehicles from the trips instead, unless ``couriers`` is set.
+        couriers: The number of couriers, or None to size the fleet so that the busiest hour reaches ``utilisation``.
+        chains: If set, shifts and vehicles are inferred from the trips instead. Ignored if ``couriers`` is set.
     """
 
     couriers: Annotated[int, Field(gt=0)] | None = None
@@ -86,10 +86,10 @@ class Shifts(Model):
 
 
 class Idle(Model):
-    """Where a courier drives after each ``after_s`` without a job, unless already driving.
+    """Where an idle courier drives after every ``after_s`` seconds without a job, unless they are already driving.
 
-    "stand": nowhere. "return": to the place where the shift began. "retrace": to the pickup of the next job that the
-    trace recorded for this courier.
+    With "stand" they stay put, with "return" they drive back to where their shift started, and with "retrace" they
+    drive to the pickup of their next job in the trace.
     """
 
     model: Literal["stand", "return", "retrace"] = "stand"
@@ -97,10 +97,10 @@ class Idle(Model):
 
 
 class Repositioning(Model):
-    """Free couriers who drive to cells with surge.
+    """How idle couriers move towards surge pricing.
 
-    After each ``after_idle_s`` without a job, a courier looks for surge with probability ``share``. The courier drives
-    to the best cell within ``within_km``, if its multiplier is at least ``min_gain_percent`` above 100 %.
+    After every ``after_idle_s`` without a job, a courier checks for surge with probability ``share``. They drive to
+    the best cell within ``within_km``, provided that its multiplier is at least ``min_gain_percent`` above 100 %.
     """
 
     share: Share = 0.0
@@ -110,7 +110,7 @@ class Repositioning(Model):
 
 
 class Advice(Model):
-    """``followed_share``: the probability that a courier drives where a nudge advises, and waits until it expires."""
+    """``followed_share`` is the probability that a courier follows a nudge, staying at its target until it expires."""
 
     followed_share: Share = 1.0
 
@@ -118,11 +118,11 @@ class Advice(Model):
 class OutsideWork(Model):
     """Couriers who also work for other platforms (multi-homing).
 
-    For outside work, they are offline for a lognormal time, and come back where a random trip ends.
+    During an outside job, the courier is offline for a lognormal duration, then reappears at a random trip's drop-off.
 
     Attributes:
-        share: The share of such couriers.
-        per_idle_hour: The rate at which they get outside work while free (Poisson).
+        share: The share of couriers who multi-home.
+        per_idle_hour: The Poisson rate of outside jobs per idle hour.
     """
 
     share: Share = 0.0
@@ -132,10 +132,10 @@ class OutsideWork(Model):
 
 
 class Supply(Model):
-    """Couriers who work while their expected earnings exceed a reservation wage.
+    """The labour supply model: couriers work as long as their expected earnings exceed a reservation wage.
 
-    The couriers at work, as a multiple of the recorded ones, are (expected / usual earnings an hour) ^ ``elasticity``,
-    and at most 2. After ``trust_hours`` of a shift, a courier's own earnings count as much as those of the market.
+    Relative to the recorded day, the number of working couriers is (expected / usual hourly earnings) ^ ``elasticity``,
+    capped at 2. After ``trust_hours`` on shift, a courier gives their own earnings and the market's equal weight.
     """
 
     elasticity: Annotated[float, Field(ge=0.0, le=10.0)] = 1.2
@@ -143,9 +143,9 @@ class Supply(Model):
 
 
 class Demand(Model):
-    """Clients who order or not: P(order) = exp(``elasticity`` x extra cost), and at most 1.
+    """The demand model: P(order) = exp(``elasticity`` x extra cost), capped at 1.
 
-    The extra cost is price / usual price - 1, plus ``price_share_per_minute`` for each minute by which the announced
+    The extra cost is price / usual price - 1, plus ``price_share_per_minute`` for each minute by which the quoted
     wait exceeds ``usual_wait_s``.
     """
 
@@ -155,7 +155,7 @@ class Demand(Model):
 
 
 class Tariff(Model):
-    """The price of a trip, in minor units."""
+    """A trip's price components, in minor units."""
 
     base: Amount = 0
     per_km: Amount = 0
@@ -164,7 +164,7 @@ class Tariff(Model):
 
 
 class Usual(Model):
-    """The fare and the pay that people are used to. Without a tariff, the amounts that the trace records apply."""
+    """The fare and pay that people are used to. If a tariff is omitted, the trace's recorded amounts are used."""
 
     currency: Annotated[str, Field(pattern="^[A-Z]{3}$")] = "USD"
     fare: Tariff | None = None
@@ -178,7 +178,7 @@ class Usual(Model):
 
 
 class Patience(Model):
-    """How long clients wait before they cancel: a Weibull distribution.
+    """How long clients wait before cancelling, modelled as a Weibull distribution.
 
     Attributes:
         scale_s: The scale in seconds, or None if clients never give up.
@@ -193,18 +193,18 @@ class Patience(Model):
 
 
 class Boarding(Model):
-    """Seconds between the courier's arrival and the pickup: lognormal. Recorded values of the trace have priority."""
+    """The lognormal time in seconds from the courier's arrival to pickup. Times in the trace take precedence."""
 
     median_s: NonNegative = 0.0
     sigma: NonNegative = 0.0
 
 
 class Legs(Model):
-    """How long a leg to a stop really takes: the usual time x a lognormal factor. Recorded trips keep their duration.
+    """Travel time noise: each leg takes its usual time x a lognormal factor. Recorded trips keep their duration.
 
     Attributes:
-        median: The factor's median. With 1.2, legs typically take 20 % longer than the market's travel model says.
-        sigma: The standard deviation of its logarithm.
+        median: The median factor. At 1.2, legs typically take 20 % longer than the market's travel model predicts.
+        sigma: The standard deviation of the factor's logarithm.
     """
 
     median: Annotated[float, Field(ge=0.2, le=5.0)] = 1.0
@@ -212,11 +212,11 @@ class Legs(Model):
 
 
 class Ready(Model):
-    """When goods are really ready: the trace's ``pickup_after`` plus a normal error, but not before the request.
+    """When goods are actually ready: the trace's ``pickup_after`` plus Gaussian noise, but never before the request.
 
     Attributes:
         error_sd_s: The standard deviation of the error.
-        withheld: Whether clients order deliveries without that time, so that the market must estimate it.
+        withheld: Whether delivery orders omit the ready time, so that the market has to estimate it.
     """
 
     error_sd_s: Annotated[float, Field(ge=0.0, le=3600.0)] = 0.0
@@ -224,11 +224,11 @@ class Ready(Model):
 
 
 class Traits(Model):
-    """What raters see in a courier, and the market does not know. Quality and group are independent.
+    """Courier traits that are visible to raters but hidden from the market. Quality and group are independent.
 
     Attributes:
         poor_share: The share of couriers whose work is poor.
-        poor_stars: The stars that poor work costs in each rating.
+        poor_stars: The number of stars deducted from each rating for poor work.
         group_b_share: The share of couriers in the simulated group "B". The others are in "A".
     """
 
@@ -238,7 +238,7 @@ class Traits(Model):
 
 
 class StarShares(Model):
-    """How one side rates the other.
+    """The distribution of ratings that one party gives the other.
 
     Attributes:
         share: The share of completed jobs that are rated.
@@ -256,16 +256,16 @@ class StarShares(Model):
 
 
 class Ratings(StarShares):
-    """Ratings by clients: a draw from ``stars``, less the stars for poor work, the wait, harshness and bias.
+    """Clients' ratings: a draw from ``stars``, minus deductions for poor work, long waits, harshness and bias.
 
-    A loss of 0.3 stars takes one star from 30 % of the ratings. No rating falls below one star.
+    Deductions are rounded at random, so 0.3 stars takes one star off 30 % of ratings. The minimum rating is one star.
 
     Attributes:
-        tolerated_wait_s: The wait for the courier's arrival that costs no stars.
-        stars_per_minute: The loss for each further minute.
-        harsh_share: The share of clients who take ``harsh_stars`` from every courier.
-        biased_share: The share of clients who take ``bias_stars`` from the couriers of group "B".
-        tags: By tag, the probability that a rating of at most three stars has it.
+        tolerated_wait_s: How long a client can wait for the courier to arrive without deducting stars.
+        stars_per_minute: The deduction for each additional minute.
+        harsh_share: The share of clients who deduct ``harsh_stars`` from every courier.
+        biased_share: The share of clients who deduct ``bias_stars`` from couriers in group "B".
+        tags: The probability that each tag is attached to a rating of three stars or fewer.
     """
 
     tolerated_wait_s: NonNegative = 300.0
@@ -278,14 +278,14 @@ class Ratings(StarShares):
 
 
 class Tips(Model):
-    """Tips for ``share`` of the jobs without a recorded one: uniform up to ``max_minor`` minor units."""
+    """Tips for ``share`` of the jobs that have no recorded tip, drawn uniformly up to ``max_minor`` minor units."""
 
     share: Share = 0.0
     max_minor: Amount = 400
 
 
 class Couriers(Model):
-    """The models of couriers."""
+    """The behaviour models for couriers."""
 
     acceptance: Acceptance = Acceptance()
     answer: Answer = Answer()
@@ -300,7 +300,7 @@ class Couriers(Model):
     ratings: StarShares = StarShares()
 
     def find_replay_only(self) -> list[str]:
-        """Return the settings in use that only a replay can simulate, and the apps of a load test cannot."""
+        """Return the enabled settings that replays support but a load test's simulated apps do not."""
         is_set = {
             "couriers.idle.model": self.idle.model == "retrace",
             "couriers.repositioning.share": self.repositioning.share > 0,
@@ -311,7 +311,7 @@ class Couriers(Model):
 
 
 class Clients(Model):
-    """The models of clients."""
+    """The behaviour models for clients."""
 
     demand: Demand | None = None
     patience: Patience = Patience()
@@ -322,11 +322,11 @@ class Clients(Model):
 
 
 class Behaviour(Model):
-    """The behaviour of all people in a replay, a load test or a demonstration."""
+    """The behaviour of everyone in a replay, load test or demo."""
 
     name: str
     description: str = ""
-    # Skip rounds for this long after one without an eligible courier, unless jobs or free couriers change.
+    # After a round finds no eligible courier, skip rounds for this long, or until the jobs or free couriers change.
     retry_unmatched_s: Annotated[float, Field(ge=0.0, le=600.0)] = 0.0
     couriers: Couriers = Couriers()
     clients: Clients = Clients()
@@ -334,7 +334,7 @@ class Behaviour(Model):
 
     @property
     def reactions(self) -> list[str]:
-        """The choices in which people react to the market, named as in the behaviour protocol."""
+        """The kinds of choice that respond to market conditions, using the behaviour protocol's names."""
         acceptance = self.couriers.acceptance
         weighs_offers = any((acceptance.pay_per_hour, acceptance.pickup_minutes, acceptance.waited_minutes))
 
@@ -360,19 +360,19 @@ def load(names: str) -> Behaviour:
         names: The name of a preset, the path of a TOML file, or several joined by "+", as in "taxi+reactions".
 
     Raises:
-        TraceError: A file cannot be read, or is invalid. The message names the invalid field.
+        TraceError: A file is unreadable or invalid. The message identifies the invalid field.
     """
     behaviours = (parse(read_toml(part), part) for part in split_names(names))
     return reduce(combine, behaviours)
 
 
 def split_names(names: str) -> list[str]:
-    """Return the presets and files that are joined by "+". The path of a file may itself contain one."""
+    """Split a "+"-separated list of presets and files, unless the whole string is an existing path."""
     return [names] if os.path.exists(names) else names.split("+")
 
 
 def read_toml(name_or_path: str) -> str:
-    """Return the TOML of a preset or a file. Raises TraceError."""
+    """Return the TOML source of a preset or file. Raise TraceError if it cannot be read."""
     try:
         if name_or_path in list_presets():
             folder = resources.files("load_tests.simulation.behaviour.presets")
@@ -384,7 +384,7 @@ def read_toml(name_or_path: str) -> str:
 
 
 def combine(first: Behaviour, second: Behaviour) -> Behaviour:
-    """Return the first behaviour with the values that the second one sets."""
+    """Merge two behaviours. Values that ``second`` sets explicitly override those in ``first``."""
     values = _merge(first.model_dump(), second.model_dump(exclude_unset=True))
     values["name"] = f"{first.name}+{second.name}"
     values["description"] = f"{first.description} {second.description}".strip()
@@ -398,6 +398,6 @@ def _merge(first: Any, second: Any) -> Any:
 
 
 def parse(text: str, origin: str) -> Behaviour:
-    """Parse TOML. ``origin`` appears in error messages and provides the default name. Raises TraceError."""
+    """Parse a behaviour from TOML, or raise TraceError. ``origin`` is used in errors and as the default name."""
     with wrap_settings_errors(origin):
         return Behaviour.model_validate({"name": Path(origin).stem} | tomllib.loads(text))

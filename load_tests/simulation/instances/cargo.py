@@ -42,7 +42,7 @@ DROPOFF = "-"
 
 @dataclass(frozen=True, slots=True)
 class Waypoint:
-    """A vehicle at a node.
+    """A vehicle's visit to a node.
 
     Attributes:
         at_s: Seconds since the start.
@@ -58,7 +58,7 @@ class Waypoint:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CargoDay:
-    """A replayed day: the log, every vehicle's waypoints in order of time, and wall-clock seconds of each round."""
+    """A replayed day: its log, each vehicle's waypoints in time order, and each round's wall-clock duration."""
 
     instance: CargoInstance
     vehicles: tuple[Vehicle, ...]
@@ -69,18 +69,18 @@ class CargoDay:
 
 
 class CargoSimulation(Simulation):
-    """A simulation of one instance.
+    """Simulates one Cargo instance.
 
     Args:
         instance: The customers, vehicles and road network.
         policy: The market's policy, which is copied.
-        max_vehicles: Use only the first N vehicles of the instance; None for all.
+        max_vehicles: Use only the instance's first N vehicles, or all of them if None.
     """
 
     def __init__(self, instance: CargoInstance, policy: policy_pb.Policy, max_vehicles: int | None = None) -> None:
         self.events: list[events_pb.Event] = []
         policy = copy_message(policy)
-        policy.jobs.accept_any_load = True  # a vehicle with enough seats may begin later
+        policy.jobs.accept_any_load = True  # A vehicle with enough seats may come online later.
         super().__init__(Market.new(Roads(instance.roads)), policy, DAY_START_US, self.events.extend)
 
         self._instance = instance
@@ -91,11 +91,11 @@ class CargoSimulation(Simulation):
         self._latitude_e7 = to_e7_array(self._roads.latitude)
         self._longitude_e7 = to_e7_array(self._roads.longitude)
 
-        # By vehicle: the next node where it can change direction, the second at which it is there, and its destination.
+        # For each vehicle: the next node where it can change direction, its arrival time there, and its destination.
         self._node = np.array([vehicle.node for vehicle in self._vehicles], np.int64)
         self._at_s = np.array([vehicle.early for vehicle in self._vehicles], np.float64)
         self._target = np.full(len(self._vehicles), NO_TARGET, np.int64)
-        # Counts each vehicle's departures, so that ``_serve`` can ignore an arrival after a change of plan.
+        # Counts each vehicle's departures, so that ``_serve`` can ignore stale arrivals after a change of plan.
         self._departure = np.zeros(len(self._vehicles), np.int64)
         self._waypoints: list[Waypoint] = []
 
@@ -154,7 +154,7 @@ class CargoSimulation(Simulation):
     # --- driving
 
     def collect_position_updates(self, now: int) -> PositionDelta:
-        """Return the next node where each moving vehicle can change direction, and when it is there."""
+        """Return the next node where each moving vehicle can change direction, and its ETA at that node."""
         self._advance(now)
         numbers = queries.courier_numbers(self.market, [vehicle.name for vehicle in self._vehicles])
         logged_e7 = queries.logged_positions_e7(self.market, numbers)
@@ -164,17 +164,17 @@ class CargoSimulation(Simulation):
         eta_ms = np.ceil(np.maximum(self._at_s - (now - DAY_START_US) / SECOND, 0) * 1000).astype(np.int64)
 
         needs_update = (logged_e7[0] != latitude) | (logged_e7[1] != longitude)
-        # A vehicle can be driving back to its logged node. Then the position is equal, but the logged time is too
-        # early.
+        # A vehicle may be driving back to its logged node, in which case the position matches but the logged time is
+        # too early.
         needs_update |= (eta_ms > 0) & (queries.logged_position_times_us(self.market, numbers) < now + eta_ms * 1000)
 
         rows = np.flatnonzero(needs_update)
-        # PositionDelta needs ascending courier numbers.
+        # PositionDelta requires courier numbers in ascending order.
         rows = rows[np.argsort(numbers[rows])]
         return PositionDelta(numbers[rows], latitude[rows], longitude[rows], eta_ms[rows])
 
     def _advance(self, now: int) -> None:
-        """Move vehicles along their shortest paths, to the first node that they have not passed."""
+        """Advance each vehicle along its shortest path to the first node that it has not yet passed."""
         now_s = (now - DAY_START_US) / SECOND
         while True:
             driving = np.flatnonzero((self._target != NO_TARGET) & (self._at_s < now_s) & (self._node != self._target))
@@ -186,11 +186,11 @@ class CargoSimulation(Simulation):
             self._at_s[driving] += metres / self._roads.speed_mps
 
     def drive(self, offer: offer_pb.Offer, now: int) -> None:
-        """Schedule the route of an accepted offer."""
+        """Schedule the route for an accepted offer."""
         self._drive_on(offer.courier_id, now)
 
     def _drive_on(self, name: str, now: int) -> None:
-        """Leave for the first stop of the plan, from the next node where the vehicle can change direction."""
+        """Head for the plan's first stop, starting from the next node where the vehicle can change direction."""
         index = self._index[name]
         courier = queries.courier(self.market, name)
         if not courier.plan:
@@ -247,7 +247,7 @@ HEADER = "vehicle time_s node action customer"
 
 
 def write_routes(waypoints: Iterable[Waypoint], folder: Path) -> None:
-    """Write one line for each waypoint, by vehicle and time. Actions: "." passes, "+" picks up, "-" drops off."""
+    """Write one line per waypoint, ordered by vehicle and time. Actions are "." (via), "+" (pickup), "-" (drop-off)."""
     folder.mkdir(parents=True, exist_ok=True)
     by_vehicle: dict[str, list[Waypoint]] = {}
     for point in waypoints:
@@ -261,7 +261,7 @@ def write_routes(waypoints: Iterable[Waypoint], folder: Path) -> None:
 
 
 def read_routes(folder: Path) -> list[Waypoint]:
-    """Read the routes file of a folder. Raises TraceError that names the file and line."""
+    """Read the routes file in ``folder``. Raise TraceError with the file name and line number if it is malformed."""
     path = folder / ROUTES
     points = []
     for number, line in enumerate(read_lines(path)[1:], start=2):
@@ -278,12 +278,12 @@ def read_routes(folder: Path) -> list[Waypoint]:
 
 
 def summarise(day: CargoDay) -> dict[str, Any]:
-    """Return the indicators. Distances in kilometres, times in seconds.
+    """Compute the benchmark's metrics, with distances in kilometres and times in seconds.
 
     Returns:
-        The indicators by name. ``total_km`` is the distance that vehicles drive, plus the direct trips of customers
-        who were not served. ``empty_share`` is the share of the driven distance without a customer on board.
-        ``shared_share`` is the share of served customers who shared the vehicle.
+        The metrics, keyed by name. ``total_km`` is the distance driven plus the direct trip distances of unserved
+        customers. ``empty_share`` is the fraction of the distance driven with no customer on board.
+        ``shared_share`` is the fraction of served customers who shared their vehicle.
     """
     customers = day.instance.customers
     origins = np.array([customer.origin for customer in customers], np.int64)
@@ -320,7 +320,7 @@ def summarise(day: CargoDay) -> dict[str, Any]:
 
 
 def _measure_routes(instance: CargoInstance, waypoints: list[Waypoint]) -> tuple[float, float, set[str]]:
-    """Return metres driven, metres driven without a customer, and the customers who shared a vehicle."""
+    """Return the total metres driven, the metres driven empty, and the customers who shared a vehicle."""
     driven_m = 0.0
     empty_m = 0.0
     sharers: set[str] = set()

@@ -20,20 +20,20 @@ from gig.v1 import policy_pb2 as policy_pb
 from load_tests.simulation.instances.cargo import DROPOFF, PICKUP, VIA, Waypoint
 from load_tests.traces.cargo import SPEED_MPS, CargoInstance, Customer, Vehicle
 
-# Covers rounding: the routes file has times to the microsecond.
+# Allows for rounding, since the routes file stores times to the nearest microsecond.
 TOLERANCE_S = 1e-3
-# The time between two matching rounds.
+# The interval between matching rounds.
 ROUND_S = 30
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Limits that a policy adds to the benchmark's latest arrival; None for no limit.
+    """Limits that a policy imposes on top of the benchmark's arrival deadline. None means no limit.
 
     Attributes:
-        wait_s: The longest wait for the pickup.
-        detour_share: The longest detour, as a share of the direct trip's duration. The market rounds that duration up
-            to whole seconds.
+        wait_s: The maximum wait for pickup.
+        detour_share: The maximum detour, as a fraction of the direct trip's duration. The market rounds that duration
+            up to a whole second.
     """
 
     wait_s: float | None = None
@@ -41,7 +41,7 @@ class Limits:
 
 
 def find_violations(instance: CargoInstance, points: list[Waypoint], limits: Limits) -> list[str]:
-    """Return a sentence for each broken rule; an empty list for a valid day."""
+    """Return a message for each rule violation, or an empty list if the solution is valid."""
     vehicles = {vehicle.name: vehicle for vehicle in instance.vehicles}
     customers = {customer.name: customer for customer in instance.customers}
 
@@ -59,7 +59,7 @@ def find_violations(instance: CargoInstance, points: list[Waypoint], limits: Lim
 
 
 def _check_speed(instance: CargoInstance, vehicle: Vehicle, stops: list[Waypoint]) -> Iterator[str]:
-    """Check that the vehicle starts at its own node and time, and is never faster than the shortest path."""
+    """Check that the vehicle starts at its given node and time, and never beats the shortest-path travel time."""
     if (stops[0].node, stops[0].at_s) != (vehicle.node, vehicle.early):
         yield f"vehicle {vehicle.name}: does not start at node {vehicle.node} at {vehicle.early:g} s"
 
@@ -74,7 +74,7 @@ def _check_speed(instance: CargoInstance, vehicle: Vehicle, stops: list[Waypoint
 
 
 def _check_seats(vehicle: Vehicle, customers: dict[str, Customer], stops: list[Waypoint]) -> Iterator[str]:
-    """Check that seats suffice, and that each customer on board is dropped off."""
+    """Check that the vehicle's capacity is never exceeded and that every customer on board is dropped off."""
     on_board: set[str] = set()
     for stop in stops:
         customer = customers.get(stop.customer)
@@ -100,7 +100,7 @@ def _check_seats(vehicle: Vehicle, customers: dict[str, Customer], stops: list[W
 def _check_customers(
     instance: CargoInstance, customers: dict[str, Customer], points: list[Waypoint], limits: Limits
 ) -> Iterator[str]:
-    """Check each customer's stops: place, time, wait and detour."""
+    """Check the location, timing, wait and detour of each customer's pickup and drop-off."""
     times_s: dict[tuple[str, str], float] = {}
     for point in points:
         customer = customers.get(point.customer)
@@ -140,10 +140,10 @@ def _check_customers(
 
 
 def apply_cargo_rules(policy: policy_pb.Policy, network: str) -> policy_pb.Policy:
-    """Return the policy under the benchmark's rules: its road network, a round every 30 s, and no surge.
+    """Return a copy of the policy with the benchmark's rules: its road network, a round every 30 s and no surge.
 
-    A policy that sets its own ``Limits`` no longer solves the benchmark's problem, so it keeps its batch window. Seats
-    and deadlines are not set here: each vehicle and customer states its own. Raises PolicyError.
+    A policy with its own ``Limits`` is already solving a different problem, so it keeps its batch window. Seats and
+    deadlines come from the individual vehicles and customers. Raises PolicyError if the result is invalid.
     """
     adapted = copy_message(policy)
     if get_limits(policy) == Limits(None, None):
@@ -157,7 +157,7 @@ def apply_cargo_rules(policy: policy_pb.Policy, network: str) -> policy_pb.Polic
 
 
 def get_limits(policy: policy_pb.Policy) -> Limits:
-    """Return the policy's promise to each customer."""
+    """Return the wait and detour limits that the policy promises each customer."""
     promise = policy.matching.promise
 
     wait_s = None

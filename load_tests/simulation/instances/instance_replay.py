@@ -32,13 +32,13 @@ from services.runtime.progress import progress_bar
 MAX_VIOLATIONS_SHOWN = 20
 LOG = "events.log.gz"
 
-# The summary, and a sentence for each broken rule.
+# The summary, and a message for each rule violation.
 Result = tuple[dict[str, Any], list[str]]
 
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """An instance to replay. ``vehicles``: for Cargo, use only the first N vehicles; None for all."""
+    """An instance to replay. For Cargo, ``vehicles`` limits the fleet to the first N vehicles; None uses them all."""
 
     path: Path
     policy: policy_pb.Policy
@@ -48,7 +48,7 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class InstanceFormat:
-    """A trace format whose instances define the rules of their replay."""
+    """A trace format whose instances are replayed under their own rules."""
 
     default_policy: str
     replay: Callable[[Task], Result]
@@ -58,18 +58,18 @@ def replay_instance(format_name: str, path: Path, out: Path, policy: str | None,
     """Replay an instance, and write its solution, log, measures and summary.
 
     Args:
-        format_name: A key of INSTANCE_FORMATS.
-        path: The file or folder of the instance.
-        out: The folder for the results.
-        policy: A preset or a file; None for the format's default.
-        vehicles: For Cargo, use only the first N vehicles; None for all.
+        format_name: A key in INSTANCE_FORMATS.
+        path: The instance's file or directory.
+        out: The output directory.
+        policy: A preset name or file path, or None for the format's default policy.
+        vehicles: For Cargo, use only the first N vehicles, or all of them if None.
 
     Returns:
-        The summary, and a sentence for each broken rule.
+        The summary, and a message for each rule violation.
 
     Raises:
         TraceError: The instance is invalid.
-        PolicyError: The policy is invalid, or cannot be used on the instance.
+        PolicyError: The policy is invalid or incompatible with the instance.
     """
     started = time.perf_counter()
     instance_format = INSTANCE_FORMATS[format_name]
@@ -82,7 +82,7 @@ def replay_instance(format_name: str, path: Path, out: Path, policy: str | None,
 
 
 def show_result(result: Result, out: Path, as_json: bool) -> None:
-    """Print the summary and the broken rules. Exits with code 1 if a rule is broken."""
+    """Print the summary and any rule violations. Exit with code 1 if there are violations."""
     summary, violations = result
     if as_json:
         print(json.dumps(summary))
@@ -117,14 +117,14 @@ def _replay_cargo(task: Task) -> Result:
     verdict = {"valid": not violations, "violations": len(violations), "ledger_faults": len(ledger_errors)}
     summary = {**verdict, **summarise(day)}
 
-    # From the first request to the last drop-off: routing, matching rounds and the market's own work.
+    # Covers routing, matching rounds and background work, from the first request to the last drop-off.
     summary["dispatch_s"] = round(dispatch_s, 3)
     summary["ms_per_request"] = round(dispatch_s / max(len(instance.customers), 1) * 1000, 3)
     return summary, [*violations, *ledger_errors]
 
 
 def _replay_judged(format_name: str, task: Task) -> Result:
-    """Replay a day of Ele.me or Rappi. Such a day can be large, so its events go to the log as they happen."""
+    """Replay an Ele.me or Rappi day. These can be large, so events are streamed to the log as they occur."""
     trace = read_trace(task.path, format_name=format_name)
     measures = Measures()
     task.out.mkdir(parents=True, exist_ok=True)
@@ -146,7 +146,7 @@ def _replay_judged(format_name: str, task: Task) -> Result:
 
 
 def _write_log(events: Sequence[Event], out: Path) -> None:
-    """Write the event log, and the catalogue's measures of it."""
+    """Write the event log and the measures computed from it."""
     write_log(out / LOG, events)
     _write_measures(compute_reading(events), out)
 
@@ -155,7 +155,7 @@ def _write_measures(reading: Reading, out: Path) -> None:
     (out / "measures.json").write_text(json.dumps(serialise_reading(reading), indent=2) + "\n", "utf-8")
 
 
-# By the name of the trace format.
+# Keyed by trace format name.
 INSTANCE_FORMATS = {
     "cargo": InstanceFormat("cargo-pooled", _replay_cargo),
     "eleme": InstanceFormat("delivery", partial(_replay_judged, "eleme")),

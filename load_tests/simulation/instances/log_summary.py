@@ -9,17 +9,17 @@ from gig.v1 import events_pb2 as events_pb
 
 
 def summarise_log(events: Sequence[events_pb.Event], round_s: Sequence[float]) -> dict[str, float | int | str | None]:
-    """Return wall-clock milliseconds of the rounds, and the length and hash of the log.
+    """Return the round timings in wall-clock milliseconds, and the log's length and hash.
 
     Args:
-        events: The log. Two logs have the same hash only if they are equal.
-        round_s: Wall-clock seconds of each round.
+        events: The event log. Two logs have the same hash only if they are identical.
+        round_s: The wall-clock duration of each round, in seconds.
     """
     return {**summarise_rounds(round_s), "log_events": len(events), "log_sha256": log_sha256(events)}
 
 
 def summarise_rounds(round_s: Sequence[float]) -> dict[str, float | int | None]:
-    """Return the number of rounds, and their mean and longest wall-clock time in milliseconds."""
+    """Return the number of rounds, and their mean and maximum wall-clock duration in milliseconds."""
     return {
         "rounds": len(round_s),
         "round_mean_ms": round(sum(round_s) / len(round_s) * 1000, 2) if round_s else None,
@@ -28,7 +28,7 @@ def summarise_rounds(round_s: Sequence[float]) -> dict[str, float | int | None]:
 
 
 def log_sha256(events: Sequence[events_pb.Event]) -> str:
-    """Return the hash of the events' deterministic bytes, one after the other."""
+    """Return the SHA-256 digest of the events, serialised deterministically and concatenated."""
     digest = hashlib.sha256()
     for event in events:
         digest.update(event.SerializeToString(deterministic=True))

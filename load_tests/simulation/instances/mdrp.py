@@ -38,7 +38,7 @@ from load_tests.traces.errors import TraceError
 from load_tests.traces.mdrp import DAY_START_US, Instance, MealOrder, Parameters, Shift, minute_to_us
 from services.runtime.progress import ProgressCallback, ignore_progress
 
-# The problem limits neither vehicle nor load; the policy decides how many orders go together.
+# MDRP has no vehicle or capacity constraints; the policy decides how many orders are bundled.
 PROFILE = courier_pb.CourierProfile(
     vehicle_type=types_pb.VEHICLE_TYPE_CAR, capacity=types_pb.Load(parcels=100, weight_grams=1)
 )
@@ -46,37 +46,37 @@ PROFILE = courier_pb.CourierProfile(
 
 @dataclass(slots=True, kw_only=True)
 class Delivery:
-    """An assignment as it was carried out: orders of one restaurant, in the order of their drop-offs.
+    """An assignment as it was carried out, with orders from a single restaurant listed in drop-off order.
 
-    Times in minutes of the day.
+    Times are in minutes from the start of the day.
     """
 
     orders: tuple[MealOrder, ...]
     courier: str
-    # Where the courier came from: the name of the last order, or 0 at the start of the shift.
+    # Where the courier set off from: the name of their previous order, or "0" at the start of the shift.
     origin: str
     assigned: float
     minutes_to_restaurant: float
     pickup: float
-    # For each order, when the courier leaves for it and when it is dropped off.
+    # The departure and drop-off times for each order.
     departures: tuple[float, ...]
     dropoffs: tuple[float, ...]
 
 
 @dataclass(slots=True)
 class Day:
-    """A replayed day: the log, and the deliveries in the order of assignment."""
+    """A replayed day, with its log and its deliveries in assignment order."""
 
     instance: Instance
     policy: policy_pb.Policy
     events: list[events_pb.Event]
     deliveries: list[Delivery]
-    # Wall-clock seconds of each matching round.
+    # The wall-clock duration of each matching round, in seconds.
     round_s: list[float]
 
 
 class MdrpSimulation(Simulation):
-    """A simulation of one instance."""
+    """Simulates one MDRP instance."""
 
     def __init__(self, instance: Instance, policy: policy_pb.Policy) -> None:
         self.events: list[events_pb.Event] = []
@@ -84,12 +84,12 @@ class MdrpSimulation(Simulation):
         self._instance = instance
         self._deliveries: list[Delivery] = []
         self._orders = {order.name: order for order in instance.orders}
-        # Where each courier is after the present job: name of the place, x, y.
+        # Each courier's location after their current job, as (place name, x, y).
         self._places = {shift.name: ("0", shift.x, shift.y) for shift in instance.shifts}
         self._moved_ids: set[str] = set()
 
     def run(self, progress: ProgressCallback = ignore_progress) -> Day:
-        """Replay the day to its end. Raises TraceError if the market refuses an order."""
+        """Replay the whole day. Raise TraceError if the market rejects an order."""
         start = min((shift.on for shift in self._instance.shifts), default=0.0)
         start = min([start, *(order.placement for order in self._instance.orders)])
         self.open(self._instance.name, minute_to_us(start))
@@ -139,7 +139,7 @@ class MdrpSimulation(Simulation):
     # --- deliveries
 
     def collect_position_updates(self, now: int) -> PositionDelta:  # noqa: ARG002 - free couriers do not move
-        """Return the couriers who have moved since the last call. Free couriers wait where they are."""
+        """Return the positions of couriers who have moved since the last call. Free couriers stay where they are."""
         names = sorted(self._moved_ids, key=partial(queries.courier_number, self.market))
         numbers = queries.courier_numbers(self.market, names)
         places = [self._places[name] for name in names]
@@ -150,7 +150,7 @@ class MdrpSimulation(Simulation):
         return delta
 
     def drive(self, offer: offer_pb.Offer, now: int) -> None:
-        """Schedule the route of an accepted offer."""
+        """Schedule the route for an accepted offer."""
         sequence = [self._orders[stop.job_id] for stop in offer.plan if stop.purpose == job_pb.STOP_PURPOSE_DROPOFF]
         delivery = self._plan_delivery(tuple(sequence), offer.courier_id, (now - DAY_START_US) / MINUTE_US)
         self._deliveries.append(delivery)
@@ -162,7 +162,7 @@ class MdrpSimulation(Simulation):
         for order, dropoff in zip(delivery.orders, delivery.dropoffs, strict=True):
             self._report(delivery, order, delivery.assigned + delivery.minutes_to_restaurant, arrived)
             self._report(delivery, order, delivery.pickup, picked_up)
-            # The courier is free when the service time at the drop-off is over.
+            # The courier becomes free once the drop-off service time has elapsed.
             self._report(delivery, order, dropoff + half_dropoff, completed)
 
         last = delivery.orders[-1]
@@ -177,7 +177,7 @@ class MdrpSimulation(Simulation):
         self.schedule(minute_to_us(minute), Priority.PROGRESS, lambda now: self.decide(command, now))
 
     def _plan_delivery(self, orders: tuple[MealOrder, ...], courier: str, assigned: float) -> Delivery:
-        """Return the delivery with its times by the rules of the problem."""
+        """Build a delivery, computing its times according to the MDRP rules."""
         origin, x, y = self._places[courier]
         rules = self._instance.parameters
         restaurant = self._instance.restaurants[orders[0].restaurant]
@@ -216,11 +216,11 @@ class MdrpSimulation(Simulation):
 
 
 def apply_instance_rules(policy: policy_pb.Policy, parameters: Parameters) -> policy_pb.Policy:
-    """Return the policy under the rules of the problem. Solver, weights, lead time and commitment stay as they are.
+    """Return a copy of the policy with the MDRP rules applied, keeping its solver, weights, lead time and commitment.
 
-    A round runs each minute. A bundle has orders of one restaurant, which are collected in one visit, and a courier
-    gets no new orders during a delivery. Travel times and pay are those of the instance. There is no surge and no
-    promise, reach is unlimited, and no order expires within the day. Raises PolicyError.
+    Rounds run every minute. Each bundle is collected from one restaurant in a single visit, and couriers receive no
+    new orders during a delivery. Travel times and pay come from the instance. Surge and promises are disabled, reach is
+    unlimited, and orders do not expire within the day. Raises PolicyError if the result is invalid.
     """
     adapted = copy_message(policy)
     matching = adapted.matching
@@ -272,7 +272,7 @@ Row = Sequence[str | float]
 
 
 def write_solution(day: Day, folder: Path) -> None:
-    """Write the solution files; create the folder if needed."""
+    """Write the solution files, creating ``folder`` if necessary."""
     folder.mkdir(parents=True, exist_ok=True)
     _write(folder / ASSIGNMENTS, ("assignment_time", "pickup_time", "courier", "order"), _iter_assignment_rows(day))
     header = ("order", "placement_time", "ready_time", "pickup_time", "dropoff_time", "courier")
@@ -286,7 +286,7 @@ def _iter_assignment_rows(day: Day) -> Iterable[Row]:
 
 
 def _iter_order_rows(day: Day) -> Iterable[Row]:
-    """Yield a row for each order, with ``nan`` for the times and courier of undelivered ones."""
+    """Yield a row for each order. Undelivered orders have ``nan`` for their pickup time, drop-off time and courier."""
     results: dict[str, Row] = {}
     for delivery in day.deliveries:
         for order, dropoff in zip(delivery.orders, delivery.dropoffs, strict=True):
@@ -297,7 +297,7 @@ def _iter_order_rows(day: Day) -> Iterable[Row]:
 
 
 def _iter_move_rows(day: Day) -> Iterable[Row]:
-    """Yield each courier's drives in order of time: to the restaurant, then from drop-off to drop-off."""
+    """Yield each courier's moves in chronological order: first to the restaurant, then to each drop-off."""
     by_courier = sorted(day.deliveries, key=lambda delivery: (delivery.courier, delivery.assigned))
     for courier, deliveries in groupby(by_courier, key=lambda delivery: delivery.courier):
         for delivery in deliveries:
@@ -319,13 +319,13 @@ def _write(path: Path, header: Row, rows: Iterable[Row]) -> None:
 
 
 def summarise(day: Day) -> dict[str, Any]:
-    """Return the indicators. Times in minutes, pay in dollars.
+    """Compute the benchmark's metrics, with times in minutes and pay in dollars.
 
     Returns:
-        The indicators by name. ``utilisation`` is the minutes of driving and service, divided by the minutes of all
-        shifts. ``share_on_guarantee`` is the share of couriers whose orders earned less than the guaranteed pay.
-        ``late_share`` is the share of all orders that are not delivered within the target click-to-door time.
-        ``courier_min_per_order`` counts from setting off to the last drop-off.
+        The metrics, keyed by name. ``utilisation`` is driving and service time divided by total shift time.
+        ``share_on_guarantee`` is the share of couriers who earned less from orders than the guaranteed pay.
+        ``late_share`` is the share of all orders that were not delivered within the target click-to-door time.
+        ``courier_min_per_order`` is measured from setting off to the last drop-off.
     """
     deliveries = day.deliveries
     rules = day.instance.parameters
@@ -380,7 +380,7 @@ def summarise(day: Day) -> dict[str, Any]:
 
 
 def _minutes_at_work(day: Day, delivery: Delivery) -> float:
-    """Return minutes of driving and service, without waiting for the kitchen."""
+    """Return the minutes spent driving and serving stops, excluding any wait for the kitchen."""
     rules = day.instance.parameters
     after_pickup = delivery.dropoffs[-1] + rules.dropoff_service / 2 - delivery.pickup
     return delivery.minutes_to_restaurant + rules.pickup_service / 2 + after_pickup

@@ -14,13 +14,13 @@ from load_tests.simulation.instances.mdrp import ASSIGNMENTS, COURIERS, ORDERS
 from load_tests.traces.cargo import read_lines
 from load_tests.traces.mdrp import Instance, Row
 
-# Times are whole or half minutes; this covers rounding in their decimal form.
+# Times are multiples of half a minute; this allows for rounding when they are written as decimals.
 TOLERANCE = 1e-6
 
 
 @dataclass(frozen=True, slots=True)
 class Assignment:
-    """Orders that a courier picks up together. Times in minutes of the day."""
+    """Orders that a courier picks up together. Times are in minutes from the start of the day."""
 
     assigned: float
     pickup: float
@@ -30,7 +30,7 @@ class Assignment:
 
 @dataclass(frozen=True, slots=True)
 class DeliveredOrder:
-    """The pickup time, the drop-off time and the courier of an order."""
+    """An order's pickup time, drop-off time and courier."""
 
     pickup: float
     dropoff: float
@@ -48,7 +48,7 @@ class Move:
 
 @dataclass(frozen=True, slots=True)
 class Solution:
-    """The three solution files. ``orders`` holds delivered orders by name; ``moves`` is keyed by courier."""
+    """The parsed solution files. ``orders`` contains the delivered orders by name; ``moves`` is keyed by courier."""
 
     assignments: list[Assignment]
     orders: dict[str, DeliveredOrder]
@@ -56,7 +56,7 @@ class Solution:
 
 
 def read_solution(folder: Path) -> Solution:
-    """Read the three files of a solution. Raises TraceError that names the file and line."""
+    """Read the three solution files. Raise TraceError with the file name and line number if one is malformed."""
     assignments = []
     for row in _read_rows(folder / ASSIGNMENTS, ("assigned", "pickup", "courier", "orders")):
         assignment = Assignment(
@@ -80,7 +80,7 @@ def read_solution(folder: Path) -> Solution:
 
 
 def find_violations(instance: Instance, solution: Solution) -> list[str]:
-    """Return a sentence for each broken rule; an empty list for a feasible solution."""
+    """Return a message for each rule violation, or an empty list if the solution is feasible."""
     return [
         *_check_orders(instance, solution),
         *_check_assignments(instance, solution),
@@ -140,7 +140,7 @@ def _check_assignments(instance: Instance, solution: Solution) -> list[str]:
 
 
 def _check_routes(instance: Instance, solution: Solution) -> list[str]:
-    """Check that each courier's moves follow the assignments, in time and without gaps."""
+    """Check that each courier's moves match their assignments and form a continuous route with feasible timing."""
     problems = []
     by_courier: dict[str, list[Assignment]] = defaultdict(list)
     for assignment in solution.assignments:
@@ -167,7 +167,7 @@ def _check_route(
     if shift is None or [move.destination for move in moves] != stops:
         return [f"courier {courier}: the moves do not match the assignments"]
 
-    # In solution files, "0" names the place where the shift begins.
+    # In solution files, "0" denotes the shift's starting point.
     places = {"0": (shift.x, shift.y)}
     places |= {name: (place.x, place.y) for name, place in instance.restaurants.items()}
     places |= {name: (order.x, order.y) for name, order in orders.items()}
@@ -205,7 +205,7 @@ def _check_route(
 
 
 def _read_rows(path: Path, columns: tuple[str, ...]) -> Iterator[Row]:
-    """Yield the lines after the header. Spaces separate the columns, and the last one takes the rest of its line."""
+    """Yield the rows after the header. Columns are space-separated, and the last one takes the rest of the line."""
     for number, line in enumerate(read_lines(path)[1:], start=2):
         if line:
             cells = line.split(maxsplit=len(columns) - 1)

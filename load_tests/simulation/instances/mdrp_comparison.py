@@ -9,14 +9,14 @@ from load_tests.simulation.instances.mdrp import Delivery
 
 
 class Minutes(NamedTuple):
-    """The two times by which the literature compares dispatchers, for one order or as means over orders."""
+    """The two metrics used in the literature to compare dispatchers, for one order or averaged over many."""
 
     click_to_door_min: float
     ready_to_pickup_min: float
 
 
 class Published(NamedTuple):
-    """The published means of a day: for the heuristic of Reyes et al. (2018), and for the optimum with hindsight."""
+    """A day's published means, for the heuristic of Reyes et al. (2018) and for the optimum in hindsight."""
 
     reyes: Minutes
     optimum: Minutes
@@ -44,7 +44,7 @@ OPTIMA = {
 
 
 def compute_order_times(deliveries: Sequence[Delivery]) -> list[Minutes]:
-    """Return the times of each delivered order."""
+    """Return the click-to-door and ready-to-pickup times for each delivered order."""
     return [
         Minutes(dropoff - order.placement, delivery.pickup - order.ready)
         for delivery in deliveries
@@ -53,12 +53,12 @@ def compute_order_times(deliveries: Sequence[Delivery]) -> list[Minutes]:
 
 
 def average_fastest(times: Sequence[Minutes], count: int) -> dict[str, float | None]:
-    """Return the means over the ``count`` orders with the shortest click-to-door time, or over all if there are fewer.
+    """Average the times of the ``count`` orders with the shortest click-to-door times, or all if there are fewer.
 
-    A solver that leaves its hardest orders undelivered has shorter means. For a fair comparison, pass the number of
+    A solver can lower its means by leaving the hardest orders undelivered, so for a fair comparison, pass the number of
     orders that it delivered as ``count``. The means are None if there are no orders.
     """
-    # Ties keep the order of delivery, so that they do not favour a short ready-to-pickup time.
+    # Ties stay in delivery order, so that the selection does not favour short ready-to-pickup times.
     fastest = sorted(times, key=lambda order: order.click_to_door_min)[: max(count, 0)]
 
     means: dict[str, float | None] = {}
@@ -69,7 +69,7 @@ def average_fastest(times: Sequence[Minutes], count: int) -> dict[str, float | N
 
 
 def find_worse_columns(ours: Mapping[str, float | None], theirs: Mapping[str, float]) -> list[str]:
-    """Return the columns of ``theirs`` in which our value is missing, or more than 1 % higher."""
+    """Return the columns of ``theirs`` for which our value is missing or more than 1 % higher."""
     columns = []
     for name, their_value in theirs.items():
         our_value = ours[name]
@@ -79,7 +79,7 @@ def find_worse_columns(ours: Mapping[str, float | None], theirs: Mapping[str, fl
 
 
 def compute_gap_closed_pct(published: Published, means: Mapping[str, float | None]) -> dict[str, float | None]:
-    """Return the percentage of the gap from Reyes et al. (0 %) to the optimum (100 %) that each mean closes."""
+    """Return how much of the gap between Reyes et al. (0 %) and the optimum (100 %) each mean closes."""
     percentages: dict[str, float | None] = {}
     for name, reyes, optimum in zip(Minutes._fields, published.reyes, published.optimum, strict=True):
         mean = means[name]

@@ -43,9 +43,9 @@ class JudgedDay:
     """A replayed day.
 
     Attributes:
-        steps: Ordered by courier, then by time.
-        pay_minor: The pay for all completed jobs.
-        round_s: Wall-clock seconds of each matching round.
+        steps: The pickups and drop-offs, ordered by courier and then by time.
+        pay_minor: The total pay for all completed jobs.
+        round_s: The wall-clock duration of each matching round, in seconds.
     """
 
     scenario: Scenario
@@ -60,17 +60,17 @@ def replay_judged(
     sink: EventSink = lambda _events: None,
     progress: ProgressCallback = ignore_progress,
 ) -> JudgedDay:
-    """Replay a trace under the benchmark's rules in its ``metadata.judge``.
+    """Replay a trace under the benchmark rules defined in its ``metadata.judge``.
 
     Args:
-        trace: A day of Ele.me or Rappi.
+        trace: An Ele.me or Rappi day.
         policy: The policy, which is adapted to the judge's rules.
         sink: Receives every event.
-        progress: Receives the share of the simulated time that has passed.
+        progress: Called with the fraction of simulated time that has elapsed.
 
     Raises:
         TraceError: The trace cannot be replayed.
-        PolicyError: The policy cannot be used on it.
+        PolicyError: The policy is incompatible with the trace.
     """
     scenario = prepare_scenario(trace, policy, behaviours.load("fixed"), seed=1)
     market = Market.new()
@@ -91,7 +91,7 @@ def replay_judged(
 
 
 def check_solution(day: JudgedDay, folder: Path) -> list[str]:
-    """Write the solution file into a folder, and return a sentence for each rule that the validator finds broken."""
+    """Write the solution file to ``folder``, validate it, and return a message for each rule violation."""
     _write_steps(day, folder)
     policy = day.scenario.policy
     capacities = {name: get_default_capacity(policy, vehicle).parcels for name, vehicle in VEHICLES.items()}
@@ -99,7 +99,7 @@ def check_solution(day: JudgedDay, folder: Path) -> list[str]:
 
 
 def _write_steps(day: JudgedDay, folder: Path) -> None:
-    """Write the solution file; create the folder if needed. Times are seconds since the epoch."""
+    """Write the solution file, creating ``folder`` if necessary. Times are in seconds since the epoch."""
     folder.mkdir(parents=True, exist_ok=True)
     with (folder / STEPS).open("w", encoding="utf-8", newline="") as file:
         writer = csv.writer(file, lineterminator="\n")
@@ -110,9 +110,9 @@ def _write_steps(day: JudgedDay, folder: Path) -> None:
 
 
 def summarise(day: JudgedDay) -> dict[str, Any]:
-    """Return the indicators. Times in minutes, pay in major units of the policy's currency.
+    """Compute the benchmark's metrics, with times in minutes and pay in major units of the policy's currency.
 
-    ``late_share`` is the share of all orders that are not delivered by their promised time.
+    ``late_share`` is the share of all orders that were not delivered by their promised time.
     """
     requests = day.scenario.day.requests
     pickup_us = {step.job_id: step.done_us for step in day.steps if step.is_pickup}
@@ -142,7 +142,7 @@ def summarise(day: JudgedDay) -> dict[str, Any]:
 
 
 def _sum_working_us(steps: Sequence[Step]) -> int:
-    """Return the time that couriers drive and wait, from setting off until they have no order left."""
+    """Return the total time couriers spend driving and waiting, from setting off until they have no orders on board."""
     total = 0
     for _, route in groupby(steps, key=attrgetter("courier_id")):
         aboard = 0

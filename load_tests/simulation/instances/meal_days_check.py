@@ -22,21 +22,21 @@ STEPS = "steps.csv"
 COLUMNS = ("courier", "order", "action", "assigned_s", "departed_s", "done_s")
 PICKUP = "pickup"
 DROPOFF = "dropoff"
-# Covers rounding, and the difference between flat and spherical distances within a city.
+# Allows for rounding, and for the difference between planar and spherical distances within a city.
 TOLERANCE_S = 0.01
-# The latest time in a solution file, in seconds since the epoch.
+# The latest time allowed in a solution file, in seconds since the epoch.
 MAX_TIME_S = 1e10
 
-# A row of the trace's requests or shifts, by the names of its columns.
+# A row from the trace's requests or shifts, keyed by column name.
 Record = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WrittenStep:
-    """A line of the solution file. Times in seconds since the epoch.
+    """A row in the solution file. Times are in seconds since the epoch.
 
     Attributes:
-        assigned_s: When the order was handed out.
+        assigned_s: When the order was assigned.
         departed_s: When the courier set off for this stop.
         done_s: When the order was picked up or dropped off.
     """
@@ -50,7 +50,7 @@ class WrittenStep:
 
 
 def read_steps(folder: Path) -> list[WrittenStep]:
-    """Read the solution file of a folder. Raises TraceError that names the file and line."""
+    """Read the solution file in ``folder``. Raise TraceError with the file name and line number if it is malformed."""
     return [_parse_step(row) for row in read_rows(folder / STEPS, ",")]
 
 
@@ -72,12 +72,12 @@ def _parse_step(row: Row) -> WrittenStep:
 
 
 def find_violations(trace: Trace, steps: Sequence[WrittenStep], capacities: Mapping[str, int]) -> list[str]:
-    """Return a sentence for each broken rule; an empty list for a feasible solution.
+    """Return a message for each rule violation, or an empty list if the solution is feasible.
 
     Args:
         trace: The instance.
-        steps: The solution. The steps of each courier are in order.
-        capacities: The orders that a vehicle carries, by its name, for couriers without a capacity of their own.
+        steps: The solution, with each courier's steps in chronological order.
+        capacities: How many orders each vehicle type can carry. Used for couriers whose shift specifies no capacity.
 
     Raises:
         TraceError: The trace has no judge.
@@ -124,7 +124,7 @@ def _check_order(order: Record, steps: Sequence[WrittenStep]) -> Iterator[str]:
 def _check_route(
     judge: Judge, shift: Record, capacity: int, route: Sequence[WrittenStep], orders: Mapping[str, Record]
 ) -> Iterator[str]:
-    """Check that a courier goes from stop to stop at their speed, within their shift and capacity."""
+    """Check that a courier's route respects their speed, shift times and capacity."""
     online_s = shift["online_time"].timestamp()
     offline_s = shift["offline_time"].timestamp()
     here = (shift["latitude"], shift["longitude"])
@@ -153,7 +153,7 @@ def _check_route(
 
 
 def _compute_distance_m(judge: Judge, start: tuple[float, float], end: tuple[float, float]) -> float:
-    """Return the distance to drive, from the equirectangular distance between two positions in degrees."""
+    """Estimate the road distance between two positions (in degrees) from their equirectangular distance."""
     north = end[0] - start[0]
     east = (end[1] - start[1]) * math.cos(math.radians((start[0] + end[0]) / 2))
     return judge.circuity * judge.earth_radius_m * math.radians(math.hypot(north, east))

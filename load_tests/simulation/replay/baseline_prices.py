@@ -19,13 +19,13 @@ PAY = "recorded_pay_minor"
 
 
 def get_baseline_currency(trace: Trace, baseline: Usual) -> str:
-    """Return the currency of the usual fares."""
+    """Return the currency of the baseline fares."""
     is_recorded = baseline.fare is None and (trace.requests[FARE].fill_null(0).to_numpy() > 0).any()
     return trace.metadata.currency if is_recorded else baseline.currency
 
 
 def check_currency(trace: Trace, behaviour: Behaviour, currency: str) -> None:
-    """Raise TraceError if people would compare a policy's prices with usual ones in another currency."""
+    """Raise TraceError if simulated people would compare the policy's prices with a baseline in another currency."""
     baseline = get_baseline_currency(trace, behaviour.usual)
     if baseline != currency and (behaviour.clients.demand or behaviour.couriers.supply):
         raise TraceError(
@@ -41,14 +41,14 @@ def compute_trip_price(rates: Rates, metres: float, seconds: float) -> int:
 
 
 class BaselinePrices:
-    """The usual fare and pay of each request, in minor units.
+    """The baseline fare and pay for each request, in minor units.
 
-    They come from the behaviour's tariff if it has one, else from the trace. A request without a recorded amount is
-    priced by the default policy, scaled so that this policy would match the total of the recorded amounts. If the trace
-    records no pay at all, pay uses the scale factor of the fares.
+    Amounts come from the behaviour's tariff if it has one, and otherwise from the trace. Requests without a recorded
+    amount are priced with the default policy, scaled so that it would reproduce the recorded total. If the trace has
+    no pay data at all, the fare scale factor is used for pay as well.
 
     Attributes:
-        trips: Metres and seconds from each pickup straight to its drop-off.
+        trips: The direct distance (in metres) and duration (in seconds) from each pickup to its drop-off.
     """
 
     def __init__(self, day: Day, baseline: Usual) -> None:
@@ -59,7 +59,7 @@ class BaselinePrices:
             day.travel.leg(*place, at_us / SECOND) for place, at_us in zip(requests.places, requests.at_us, strict=True)
         ]
 
-        # By column: the rates of each kind of job, the recorded amounts, and the scale of the rates.
+        # For each column: the rates per job kind, the recorded amounts, and the scale factor for the rates.
         self._sources: dict[str, tuple[dict[types_pb.JobKind.ValueType, Rates], list[int], float]] = {}
         scale = 1.0
         for column, own_tariff, tariffs in (
@@ -82,7 +82,7 @@ class BaselinePrices:
             self._sources[column] = rates, recorded.tolist(), scale
 
     def amount(self, column: str, row: int, job: job_pb.Job | None = None) -> float:
-        """Return the usual FARE or PAY of a request. ``job``: as the market has priced it, with its stops."""
+        """Return a request's baseline FARE or PAY. Pass the priced ``job`` to take its stops into account."""
         rates, recorded, scale = self._sources[column]
         if recorded[row]:
             return recorded[row]

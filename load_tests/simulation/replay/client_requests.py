@@ -26,18 +26,18 @@ from load_tests.traces.actions import Quote
 
 
 class ClientRequests:
-    """Places requests and rates completed jobs.
+    """Places the trace's requests and rates completed jobs.
 
     Args:
         simulation: The replay.
-        scenario: Its inputs.
-        population: Makes the clients' choices.
-        outlook: Provides the usual prices, and counts the clients who order. None if every client orders.
-        on_not_ordered: Called with the time for each client who sees the price and the wait, and does not order.
-        on_courier_released: Called with the courier's id and the time when a client cancels an assigned job.
+        scenario: The replay's inputs.
+        population: Makes the clients' decisions.
+        outlook: Supplies baseline prices and counts the clients who order. If None, every client orders.
+        on_not_ordered: Called with the current time when a client sees the price and wait and decides not to order.
+        on_courier_released: Called with the courier's ID and the current time when a client cancels an assigned job.
 
     Attributes:
-        refused: The number of refused commands, by reason.
+        refused: Counts of rejected commands, keyed by reason.
     """
 
     def __init__(
@@ -58,7 +58,7 @@ class ClientRequests:
         self._requests = scenario.day.requests
 
         self._next_row = 0
-        # The earliest requested pickup of the jobs without a courier, and when it was looked up.
+        # The earliest due pickup time among unassigned jobs, and when that value was cached.
         self._first_waiting_us = NEVER
         self._looked_up_us = NEVER
 
@@ -73,22 +73,22 @@ class ClientRequests:
                 continue
 
             row = rows.get(quote.about)
-            # If a quote would expire too early under this policy, its client places the job without it.
+            # Skip a quote that would expire too early under this policy; the client then orders without one.
             if row is None or 0 <= self._requests.at_us[row] - quote.time < valid_us:
                 self._simulation.schedule(quote.time, Priority.PLACE, partial(self._quote, quote, row))
 
         self._simulation.schedule(self._requests.at_us[0], Priority.PLACE, self._place)
 
     def is_anyone_waiting(self, due_by_us: int, now: int) -> bool:
-        """Return whether a job whose pickup is requested by ``due_by_us`` still needs a courier."""
-        if now != self._looked_up_us:  # A whole fleet asks at the same moment.
+        """Return whether any job that is due for pickup by ``due_by_us`` still needs a courier."""
+        if now != self._looked_up_us:  # Cached, because the whole fleet asks at the same instant.
             jobs = queries.jobs(self._simulation.market).values()
             self._first_waiting_us = min((due_pickup_us(job) for job in jobs if job.state in WAITING), default=NEVER)
             self._looked_up_us = now
         return self._first_waiting_us <= due_by_us
 
     def rate_and_tip(self, row: int, courier: int, now: int) -> None:
-        """Let both sides rate a completed job, and its client tip."""
+        """Submit both parties' ratings and the client's tip for a completed job."""
         request = self._scenario.day.build_request(row)
         job = queries.job(self._simulation.market, self._requests.ids[row])
 
@@ -102,7 +102,7 @@ class ClientRequests:
             self._decide(Command(AddTipRequest(client_id=job.client_id, job_id=job.job_id, minor_units=amount)), now)
 
     def _quote(self, quote: Quote, row: int | None, now: int) -> None:
-        """Ask for a price. ``row``: the row of the request if the client accepted the quote, else None."""
+        """Request a quote. ``row`` is the resulting request's row, or None if the client did not accept the quote."""
         if row is None:
             spec = job_pb.JobSpec(kind=KINDS[quote.kind])
             start = spec.pickup.position
@@ -144,7 +144,7 @@ class ClientRequests:
             self._count_refusal(refusal)
             return
 
-        # The events are not applied yet, so a client who declines leaves nothing in the log.
+        # The events have not been applied yet, so a client who declines leaves no trace in the log.
         job = next(event.job_placed.job for event in events if event.HasField("job_placed"))
         if self._outlook and not self._will_order(row, job, self._outlook, now):
             self._on_not_ordered(now)
@@ -183,7 +183,7 @@ class ClientRequests:
             self._on_courier_released(courier_id, now)
 
     def _decide(self, command: Command, now: int) -> None:
-        """Carry out a command that the policy may not allow."""
+        """Execute a command that the policy may not allow, and count any rejection."""
         try:
             self._simulation.decide(command, now)
         except DispatchError as refusal:

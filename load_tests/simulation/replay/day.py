@@ -34,34 +34,34 @@ from load_tests.traces.reading import Trace
 from load_tests.traces.request_stops import build_job_stops, compute_pickup_load, get_load_kind
 from load_tests.traces.schema import GOODS
 
-# The longest time range of a replay. It needs a limit because a market has work in every minute, even without requests.
+# The maximum time span of a replay. It is limited because the market does work every minute, even without requests.
 MAX_DAYS = 3 * 366
-# A pickup that is requested further ahead is taken for an error of the records: it moves neither shifts nor the window.
+# A pickup booked further ahead than this is treated as a data error, and affects neither the shifts nor the window.
 MAX_BOOKING_US = 90 * DAY_US
-# Drawn shifts assume that a booking needs a courier from this long before its pickup.
+# Generated shifts assume that a booking needs a courier this long before its pickup.
 BOOKING_LEAD_US = 30 * MINUTE_US
 KINDS = {"ride": types_pb.JOB_KIND_RIDE, "delivery": types_pb.JOB_KIND_DELIVERY}
-# A longer time before a recorded pickup is an error, or a booking that the trace does not mark.
+# A longer wait for a recorded pickup indicates a data error, or a booking that the trace does not mark as one.
 MAX_LEAD_US = 2 * HOUR_US
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Requests:
-    """Requests in columns, ordered by time. Times in microseconds, 0 if there is none.
+    """Requests in columnar form, ordered by time. Times are in microseconds, or 0 if unset.
 
     Attributes:
-        ready_us: The earliest pickup.
-        pickup_before_us: The latest pickup.
-        dropoff_after_us: The earliest drop-off.
-        promise_us: The promised time of the drop-off.
-        pickup_service_us: The stay at the pickup, or None if the request does not state it.
-        dropoff_service_us: The same for the drop-off.
-        places: Latitude and longitude of the pickup, then of the drop-off.
-        trip_us: The recorded duration of the trip; 0 if it has intermediate stops.
-        boarding_us: The recorded time for boarding.
+        ready_us: The earliest pickup time.
+        pickup_before_us: The latest pickup time.
+        dropoff_after_us: The earliest drop-off time.
+        promise_us: The promised drop-off time.
+        pickup_service_us: The service time at the pickup, or None if the request does not specify one.
+        dropoff_service_us: The service time at the drop-off, or None if the request does not specify one.
+        places: The pickup's latitude and longitude, followed by the drop-off's.
+        trip_us: The recorded trip duration, or 0 if the trip has intermediate stops.
+        boarding_us: The recorded boarding time.
         tip_minor: The recorded tip.
-        stops: The intermediate stops, by request id.
-        couriers: The recorded courier, or None.
+        stops: The intermediate stops, keyed by request ID.
+        couriers: The recorded courier's ID, or None.
     """
 
     ids: list[str]
@@ -94,11 +94,11 @@ class Day:
     """A day to replay.
 
     Attributes:
-        travel: The actual travel times of couriers, whatever a policy estimates.
-        seats: The size of the largest party. If shifts are not recorded, every ``largest_vehicle`` gets at least this
-            many seats.
+        travel: The couriers' actual travel times, regardless of what the policy estimates.
+        seats: The size of the largest party. If the trace has no shifts, every ``largest_vehicle`` is given at least
+            this many seats.
         actions: The recorded quotes, ratings, contests and reviews.
-        ratings: The recorded ratings without ids, by request id.
+        ratings: The recorded ratings (without IDs), keyed by request ID.
     """
 
     trace: Trace
@@ -112,7 +112,7 @@ class Day:
     ratings: dict[str, list[RateJobRequest]] = field(default_factory=dict)
 
     def build_request(self, row: int) -> Request:
-        """Return one row of the requests."""
+        """Build a ``Request`` from the given row."""
         requests = self.requests
         stops = requests.stops.get(requests.ids[row], ())
 
@@ -148,22 +148,22 @@ class Day:
 
     @property
     def largest_vehicle(self) -> types_pb.VehicleType.ValueType:
-        """The vehicle that takes large parties: the van if the fleet has one, else the car."""
+        """The vehicle type for large parties: a van if the fleet has any, and otherwise a car."""
         van = types_pb.VEHICLE_TYPE_VAN
         return van if van in self.roster.vehicles else types_pb.VEHICLE_TYPE_CAR
 
 
 def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: RoadTable | None = None) -> Day:
-    """Return the day that a trace describes.
+    """Prepare a trace for replay.
 
     Args:
-        trace: The requests, and the shifts if it records them.
-        behaviour: Its model provides the shifts of a trace that has none.
-        seed: The random seed for these shifts.
-        roads: The network on which couriers drive, if any.
+        trace: The requests, and any recorded shifts.
+        behaviour: Supplies the model for generating shifts if the trace has none.
+        seed: The random seed for generated shifts.
+        roads: The road network that couriers drive on, if any.
 
     Raises:
-        TraceError: The trace has no requests, or is longer than MAX_DAYS.
+        TraceError: The trace has no requests, or spans more than MAX_DAYS.
     """
     require_requests(trace)
     travel = build_travel_model(trace) if roads is None else build_road_travel(trace, roads)
@@ -177,7 +177,7 @@ def prepare(trace: Trace, behaviour: Behaviour, seed: int, roads: RoadTable | No
         seats = max(requests.persons)
 
     actions = parse_actions(trace.actions)
-    # The recorded time of a rating does not count: a replay rates each job when it is completed.
+    # Ignore the recorded times of ratings, because a replay rates each job on completion.
     action_times_us = [action.time for action in actions if not isinstance(action, Rating)]
     start_us = min([requests.at_us[0], *roster.online_us, *action_times_us])
     end_us = max([requests.at_us[-1], *roster.offline_us, *action_times_us])
@@ -214,7 +214,7 @@ def _group_ratings(actions: list[Action]) -> dict[str, list[RateJobRequest]]:
 
 
 def require_requests(trace: Trace) -> None:
-    """Raise TraceError if the trace has no requests, with the reasons why rows were dropped."""
+    """Raise TraceError if the trace has no requests, listing the reasons why rows were dropped."""
     if trace.requests.num_rows:
         return
 
@@ -224,7 +224,7 @@ def require_requests(trace: Trace) -> None:
 
 
 def build_modelled_roster(model: Shifts, seed: int, trace: Trace, travel: TravelTime) -> Roster:
-    """Return shifts for a trace that has none: inferred from its trips, or drawn."""
+    """Generate shifts for a trace that has none, either by inferring them from its trips or by random sampling."""
     if model.chains is None or model.couriers is not None:
         return draw_roster(model, seed, build_demand_columns(trace, travel))
 
@@ -235,12 +235,12 @@ def build_modelled_roster(model: Shifts, seed: int, trace: Trace, travel: Travel
     persons = trace.requests["persons"].to_numpy()
     trips = Trips(start_us[order], end_us[order], places[order], persons[order])
 
-    # Use straight lines even on a road network: they are cheap, and the fleet is then the same with and without roads.
+    # Use straight lines even with a road network: they are cheap, and they give the same fleet with or without roads.
     return infer_roster(model.chains, trips, build_travel_model(trace))
 
 
 def build_demand_columns(trace: Trace, travel: TravelTime) -> DemandColumns:
-    """Return the demand that drawn shifts follow."""
+    """Return the demand data that random shifts are sampled from."""
     due_us = compute_due_us(trace)
     at_us = np.maximum(to_utc_us(trace.requests["request_time"]), due_us - BOOKING_LEAD_US)
     trip_us = _estimate_trips_us(trace, travel)
@@ -251,9 +251,9 @@ def build_demand_columns(trace: Trace, travel: TravelTime) -> DemandColumns:
 
 
 def compute_due_us(trace: Trace) -> Ints:
-    """Return when each client wants the pickup: at the requested time for a booking, else at once.
+    """Return each request's due pickup time: the booked time for a booking, and otherwise the request time.
 
-    For a booked arrival, return that arrival, because the trip is not measured yet.
+    For a booking by arrival time, the arrival time is used, because the trip duration is not known yet.
     """
     request_us = to_utc_us(trace.requests["request_time"])
     pickup_us = to_utc_us(trace.requests["pickup_after"])
@@ -263,7 +263,7 @@ def compute_due_us(trace: Trace) -> Ints:
 
 
 def _estimate_leads_us(trace: Trace, due_us: Ints) -> Ints:
-    """Return how long each job occupies a courier before its pickup: as recorded, or else the median of the others."""
+    """Return how long each job occupies a courier before pickup, using the recorded median where data is missing."""
     pickup_us = to_utc_us(trace.requests["recorded_pickup_time"])
     is_recorded = (pickup_us != MISSING_US) & (pickup_us <= due_us + MAX_LEAD_US)
     leads_us = np.maximum(pickup_us[is_recorded] - due_us[is_recorded], 0)
@@ -274,7 +274,7 @@ def _estimate_leads_us(trace: Trace, due_us: Ints) -> Ints:
 
 
 def _estimate_trips_us(trace: Trace, travel: TravelTime) -> Ints:
-    """Return the duration of each trip: as recorded, or else by the travel model."""
+    """Return each trip's recorded duration, falling back to the travel model's estimate."""
     places = get_places(trace.requests)
     trip_us = _compute_durations_us(trace.requests, "recorded_pickup_time", "recorded_dropoff_time")
 
@@ -288,7 +288,7 @@ def _build_requests(trace: Trace) -> Requests:
     table = trace.requests
     ready_us = to_utc_us(table["pickup_after"])
 
-    # Waiting for the kitchen is not boarding: it depends on when the courier arrives.
+    # Exclude any wait for the kitchen from the boarding time, since it depends on when the courier arrives.
     arrive_us = to_utc_us(table["recorded_arrive_time"])
     pickup_us = to_utc_us(table["recorded_pickup_time"])
     has_times = (arrive_us != MISSING_US) & (pickup_us != MISSING_US)
@@ -327,11 +327,11 @@ def _build_requests(trace: Trace) -> Requests:
 
 
 def _list_integers(column: pa.ChunkedArray) -> list[int]:
-    """Return whole numbers, or times in microseconds, with 0 for null."""
+    """Convert a column to a list of integers, with timestamps in microseconds and nulls as 0."""
     return list(column.cast(pa.int64()).fill_null(0).to_pylist())
 
 
 def _compute_durations_us(table: pa.Table, start: str, end: str) -> Ints:
-    """Return microseconds from one time to the other; 0 if either is missing or the end is earlier."""
+    """Return the microseconds from ``start`` to ``end``, or 0 where either is missing or the result is negative."""
     span = pc.subtract(table[end].cast(pa.int64()), table[start].cast(pa.int64())).fill_null(0)
     return np.maximum(np.asarray(span, np.int64), 0)

@@ -27,20 +27,20 @@ from load_tests.simulation.replay.scenario import Scenario
 
 @dataclass(slots=True, kw_only=True)
 class SimulatedCourier:
-    """A courier's state in a replay. Times in microseconds of the market.
+    """A courier's state in a replay. Times are in microseconds of market time.
 
     ``number`` comes from the trace and is the same under every policy. While the courier is en route, ``latitude``
-    and ``longitude`` are where they left at ``left_us``.
+    and ``longitude`` give the position they left at ``left_us``.
     """
 
     courier_id: str
     number: int
-    # The row of the present shift in the roster.
+    # The current shift's row in the roster.
     shift: int = 0
     shift_end_us: int = 0
     on_shift: bool = False
     online: bool = False
-    # The shift is over; the courier goes offline after the present jobs.
+    # Whether the shift is over, so that the courier will go offline after finishing their current jobs.
     leaving: bool = False
     latitude: float = 0.0
     longitude: float = 0.0
@@ -48,23 +48,23 @@ class SimulatedCourier:
     to_longitude: float = 0.0
     left_us: int = 0
     arrive_us: int = 0
-    # The stop that the courier is driving to or serving; None without a job.
+    # The stop that the courier is driving to or serving, or None if they have no job.
     heading: StopKey | None = None
     # When the courier set off for ``heading``.
     set_off_us: int = 0
-    # Counts departures, so that an arrival is ignored if the courier has been sent elsewhere since.
+    # Counts departures, so that a stale arrival can be ignored if the courier has since been redirected.
     departure: int = 0
     # Whether the courier is serving a stop.
     serving: bool = False
-    # Row and purpose of the stop that the courier has just left.
+    # The request row and purpose of the stop that the courier has just left.
     came_from: tuple[int, int] | None = None
-    # Where the shift began.
+    # Where the shift started.
     base: tuple[float, float] = (0.0, 0.0)
-    # When the present idle period began.
+    # When the current idle period started.
     free_us: int = 0
-    # Counts the periods without a job since the day began.
+    # The number of idle periods since the start of the day.
     idle_period: int = 0
-    # Until then, the courier follows advice and makes no move of their own.
+    # Until this time, the courier is following advice and does not reposition on their own.
     advised_until_us: int = 0
     completed_jobs: int = 0
 
@@ -78,7 +78,7 @@ class SimulatedCourier:
         self.arrive_us = 0
 
     def leave_for(self, stop: StopKey | None, latitude: float, longitude: float, now: int, arrive_us: int) -> None:
-        """Leave for a position; ``stop`` is None without a job."""
+        """Set off for a position. ``stop`` is None if the drive is not part of a job."""
         self.heading = stop
         self.to_latitude = latitude
         self.to_longitude = longitude
@@ -88,7 +88,7 @@ class SimulatedCourier:
         self.departure += 1
 
     def position_at(self, now: int) -> tuple[float, float]:
-        """Return the position, on a straight line between the last departure and the destination."""
+        """Return the position at ``now``, interpolated linearly between the departure point and the destination."""
         if now >= self.arrive_us:
             return self.to_latitude, self.to_longitude
 
@@ -103,13 +103,13 @@ class SimulatedCourier:
 
 
 class IdleTimeHost(Protocol):
-    """The part of a replay that idle couriers need."""
+    """The subset of the replay's interface that ``IdleTime`` depends on."""
 
     market: Market
     scenario: Scenario
 
     def schedule(self, at_us: int, priority: Priority, action: Action) -> None:
-        """Call the action at this time."""
+        """Schedule ``action`` to run at ``at_us``."""
         ...
 
     def is_free(self, courier: SimulatedCourier) -> bool:
@@ -117,7 +117,7 @@ class IdleTimeHost(Protocol):
         ...
 
     def reposition(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
-        """Let the courier drive to a position."""
+        """Send the courier to a new position."""
         ...
 
     def go_online(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
@@ -138,7 +138,7 @@ class IdleTime:
         self._model = replay.scenario.behaviour.couriers
 
     def begin(self, courier: SimulatedCourier, now: int) -> None:
-        """Begin an idle period: the courier is free from now on."""
+        """Start an idle period for a courier who has just become free."""
         courier.free_us = now
         courier.advised_until_us = 0
         courier.idle_period += 1
@@ -167,7 +167,7 @@ class IdleTime:
         if courier.idle_period != period or not courier.online:
             return
 
-        # A courier who is thinking about an offer may decline it, so the idle period goes on.
+        # A courier who is considering an offer may still decline it, so the idle period continues.
         if self._replay.is_free(courier) and max(courier.arrive_us, courier.advised_until_us) <= now:
             target = self._choose_idle_target(courier, now)
             if target != courier.position_at(now):
@@ -181,7 +181,7 @@ class IdleTime:
         return self._find_next_recorded_pickup(courier, now)
 
     def _find_next_recorded_pickup(self, courier: SimulatedCourier, now: int) -> tuple[float, float]:
-        """Return the pickup of the courier's next recorded job in this shift, or else the courier's position."""
+        """Return the pickup of the courier's next recorded job in this shift, or their current position if none."""
         requests = self._replay.scenario.day.requests
         market = self._replay.market
         max_wait_us = duration_us(self._replay.scenario.policy.jobs.max_wait)
@@ -221,7 +221,7 @@ class IdleTime:
         self._schedule_surge_search(courier, period, now)
 
     def _find_best_cell(self, courier: SimulatedCourier, now: int) -> tuple[float, float] | None:
-        """Return the centre of the nearby cell with the most surge per time spent driving and waiting, or None."""
+        """Return the centre of the nearby cell with the best ratio of surge to driving and waiting time, or None."""
         surging = queries.surging_cells(self._replay.market, courier.courier_id)
         model = self._model.repositioning
         if not surging:
@@ -244,7 +244,7 @@ class IdleTime:
         return latitude, longitude
 
     def consider_advice(self, courier: SimulatedCourier, nudge: courier_pb.Nudge, now: int) -> None:
-        """Let a courier follow a nudge or ignore it."""
+        """Decide whether a courier follows a nudge, and reposition them if so."""
         if choices.follows_advice(self._model.advice, self._seed, courier.number, now):
             courier.advised_until_us = timestamp_us(nudge.expire_time)
             self._replay.reposition(courier, nudge.centre.latitude, nudge.centre.longitude, now)
@@ -266,7 +266,7 @@ class IdleTime:
     def _draw_return_place(
         self, courier: SimulatedCourier, period: int, seconds: float, now: int
     ) -> tuple[float, float]:
-        """Return the drop-off of a random trip of the trace, or the courier's position if that is too far to reach."""
+        """Draw a random drop-off from the trace, falling back to the courier's position if it is out of range."""
         day = self._replay.scenario.day
         here = courier.position_at(now)
         row = int(draw(self._seed, RngStream.HOME, courier.number, period) * len(day.requests))

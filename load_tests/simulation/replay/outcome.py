@@ -30,7 +30,7 @@ JOBS = pa.schema(
     [
         ("job_id", pa.string()),
         ("courier_id", pa.string()),
-        # completed, cancelled, expired, failed.
+        # One of completed, cancelled, expired or failed.
         ("state", pa.string()),
         ("request_time", TIME),
         ("assign_time", TIME),
@@ -39,13 +39,13 @@ JOBS = pa.schema(
         ("pickup_time", TIME),
         ("end_time", TIME),
         ("offers", pa.int32()),
-        # From the request, or from pickup_after if that is later, to the pickup. Null without a pickup.
+        # The time from the request (or from pickup_after, if later) to the pickup. Null if there was no pickup.
         ("wait_s", pa.float64()),
         ("fare_minor", pa.int64()),
         ("pay_minor", pa.int64()),
         ("platform_minor", pa.int64()),
         ("tip_minor", pa.int64()),
-        # At the pickup when the job was priced; 1.0 without surge.
+        # The multiplier at the pickup when the job was priced, or 1.0 if there was no surge.
         ("surge_multiplier", pa.float64()),
     ]
 )
@@ -56,23 +56,23 @@ COURIERS = pa.schema(
         ("offers", pa.int32()),
         ("declined", pa.int32()),
         ("earned_minor", pa.int64()),
-        # Time online: waiting for jobs, en route to the pickup, waiting at the pickup, on the job.
+        # Online time by phase: waiting for jobs, en route to pickup, waiting at pickup and on job.
         ("p1_s", pa.float64()),
         ("p2_s", pa.float64()),
         ("p2w_s", pa.float64()),
         ("p3_s", pa.float64()),
         ("metres", pa.float64()),
-        # Simulated, and unknown to the market: stars (0, or less for poor work), and A or B.
+        # Simulated traits, hidden from the market: quality in stars (0, or negative for poor work) and group (A or B).
         ("quality", pa.float64()),
         ("group", pa.string()),
-        # At the end of the replay, whatever the window: the score, and the number of ratings in it.
+        # The score and its number of ratings at the end of the replay, regardless of the window.
         ("score", pa.float64()),
         ("ratings", pa.int32()),
-        # At any time of the replay: good, watch, under_review, restricted, ended.
+        # The worst standing reached during the replay: good, watch, under_review, restricted or ended.
         ("worst_standing", pa.string()),
     ]
 )
-# Measures take events in batches of this size, so that their code stays in the processor's cache.
+# Events are applied to the measures in batches of this size, so that the measure code stays in the CPU cache.
 BATCH_EVENTS = 256
 END_STATES = {
     "job_completed": "completed",
@@ -87,10 +87,10 @@ class Record:
     """Collects a replay's events as they happen.
 
     Attributes:
-        window: The time that all results cover. A job that is placed in it counts to its end.
-        keeps_jobs: Keep a row for each job, for ``jobs()``. Without these rows, a long replay needs less memory.
-        log: A file that receives every event.
-        draw_traits: Returns the quality and the group of a simulated courier.
+        window: The period that the results cover. Jobs placed within it are followed to their end.
+        keeps_jobs: Whether to keep a row per job for ``jobs()``. Disable this to save memory in long replays.
+        log: A file that every event is written to.
+        draw_traits: Returns a simulated courier's quality and group.
     """
 
     market: Market
@@ -101,11 +101,11 @@ class Record:
     not_ordered: int = 0
     states: Counter[str] = field(default_factory=Counter)
     waits_s: array[float] = field(default_factory=lambda: array("f"))
-    # The sum over completed jobs of the time from request to drop-off.
+    # The total time from request to drop-off across all completed jobs.
     total_to_door_s: float = 0.0
-    # Requests with a deadline of their client, by whether they were completed with every stop in time.
+    # Counts of requests with a client deadline, keyed by whether they were completed with every stop on time.
     in_time: Counter[bool] = field(default_factory=Counter)
-    # The metres driven for jobs since the window began: until the last of its requests ended, and until now.
+    # Metres driven for jobs since the window started: up to the end of its last request, and up to now.
     driven_m: int = 0
     _driven_so_far_m: int = 0
     _worst_levels: dict[str, StandingLevel.ValueType] = field(default_factory=dict)
@@ -126,7 +126,7 @@ class Record:
             if body in END_STATES:
                 self._end_job(getattr(event, body).job_id, END_STATES[body])
             elif body == "tip_added" and self._jobs["job_id"][-1:] == [event.tip_added.job.job_id]:
-                # Simulated clients tip on completion, so a recorded job is still the last row.
+                # Simulated clients tip on completion, so if the job was recorded, it is still the last row.
                 self._jobs["tip_minor"][-1] = event.tip_added.job.money.tip_minor_units
             elif body == "standing_changed":
                 change = event.standing_changed.change
@@ -143,13 +143,13 @@ class Record:
         batch = self._batch
         self._batch = []
 
-        # Events contain no maps, so equal events have equal bytes.
+        # Events have no map fields, so equal events serialise to identical bytes.
         self._hash.update(b"".join(map(events_pb.Event.SerializeToString, batch)))
         for event in batch:
             self._measures.apply(event)
 
     def add_not_ordered(self, at_us: int) -> None:
-        """Count a client who saw the price and the wait, and did not order."""
+        """Count a client who decided not to order after seeing the price and the wait time."""
         if at_us in self.window:
             self.not_ordered += 1
 
@@ -204,7 +204,7 @@ class Record:
 
     @property
     def measures(self) -> Measures:
-        """The measures of all events so far."""
+        """The measures computed from all events so far."""
         self._end_batch()
         return self._measures
 
@@ -215,21 +215,21 @@ class Record:
 
     @property
     def sha256(self) -> str:
-        """The hash of all events. Two logs have the same hash only if they are equal."""
+        """The SHA-256 digest of all events. Two logs have the same digest only if they are identical."""
         self._end_batch()
         return str(self._hash.hexdigest())
 
     def reading(self) -> Reading:
-        """Return the measures up to the last event."""
+        """Return a reading of the measures as of the latest event."""
         self.measures.advance_to(self.measures.records.now_us)
         return Reading(self.measures)
 
     def jobs(self) -> pa.Table:
-        """Return the table of the window's jobs, ordered by when they ended."""
+        """Return a table of the jobs placed in the window, ordered by end time."""
         return build_table(JOBS, self._jobs)
 
     def couriers(self) -> pa.Table:
-        """Return the table of couriers who worked in the window, ordered by id."""
+        """Return a table of the couriers who worked during the window, ordered by ID."""
         records = sorted(self.measures.records.couriers.items())
         rows = [
             (
@@ -250,17 +250,17 @@ class Record:
         return build_table_from_rows(COURIERS, rows)
 
     def _read_score(self, courier_id: str) -> tuple[float, int]:
-        """Return a courier's present score, and the number of ratings in it."""
+        """Return a courier's current score and the number of ratings it is based on."""
         book = queries.rating_book(self.market, courier_id)
         score = book.score(courier_id, self.market.time_us / SECOND, queries.score_rules(self.market))
         return score, book.rated[courier_id].ratings if courier_id in book.rated else 0
 
     def service(self) -> dict[str, float | None]:
-        """Return the quality of service: shares of the window's requests that ended, and times in seconds.
+        """Return service quality metrics for the window's finished requests. Times are in seconds.
 
-        ``late_share`` is a share of the requests with a deadline at any stop, and includes those not completed.
-        ``driven_km`` counts the legs for jobs from the window's start to the end of its last request.
-        ``not_ordered_share`` is a share of all clients who saw a price. Those who did not order made no request.
+        ``late_share`` is relative to requests with a deadline at any stop, and counts uncompleted ones as late.
+        ``driven_km`` is the distance driven for jobs from the start of the window to the end of its last request.
+        ``not_ordered_share`` is relative to all clients who saw a price. Non-orders do not count as requests.
         """
         ended = sum(self.states.values())
         completed = self.states["completed"]
@@ -281,15 +281,15 @@ class Record:
 
 
 def _was_begun_in_time(stop: job_pb.JobStop) -> bool:
-    """Return whether a served stop was begun by the end of its window. Its stated stay may last beyond that."""
+    """Return whether service at a stop started within its time window. The service itself may run past the end."""
     return timestamp_us(stop.end_time) - duration_us(stop.service_time) <= timestamp_us(stop.before)
 
 
 def _compute_wait_s(job: job_pb.Job, placed_us: int) -> float:
-    """Return seconds from the request, or from the earliest allowed pickup, to the pickup."""
+    """Return the seconds from the request (or the due pickup time, if later) to the pickup."""
     start_us = max(placed_us, due_pickup_us(job))
     wait_us = timestamp_us(job.stops[FIRST].end_time) - start_us
-    if job.HasField("due_pickup_time"):  # a tour can collect a parcel hours before it is due
+    if job.HasField("due_pickup_time"):  # A tour can collect a parcel hours before it is due.
         wait_us = max(wait_us, 0)
     return wait_us / SECOND
 
@@ -303,10 +303,10 @@ def _summarise_waits(waits: Floats) -> dict[str, float | None]:
 
 
 def evaluate_measures(reading: Reading, measures: Iterable[Measure] = CATALOGUE) -> dict[str, tuple[str, float | None]]:
-    """Return measures of the catalogue as ``"name"`` or ``"name: part"`` -> (unit, value).
+    """Evaluate measures, returning a dict that maps ``"name"`` or ``"name: part"`` to (unit, value).
 
-    A measure with several values, such as a mean and a median, has a part for each. Parts that are not numbers are left
-    out.
+    A measure with several values, such as a mean and a median, has one entry per value. Non-numeric values are
+    omitted.
     """
     values: dict[str, tuple[str, float | None]] = {}
     for measure in measures:

@@ -19,7 +19,7 @@ from load_tests.simulation.replay.profiles import PRIOR_ACCEPTANCE_RATE, PayProb
 from load_tests.simulation.replay.scenario import Scenario
 from matching.solve.matchers import MatchingProblem, Route, best_routes
 
-# ``rising_take_rate`` keeps this share of the reference fare, which is in minor units.
+# The take rate that ``rising_take_rate`` applies at the reference fare, which is in minor units.
 REFERENCE_TAKE_RATE = 0.25
 REFERENCE_FARE = 1500
 # ``tip_offset`` never cuts pay below this amount, in minor units.
@@ -33,19 +33,19 @@ def personalised_pay(offer: PayProblem, strength: float = 10) -> int:
 
     Source: Dubal, "On Algorithmic Wage Discrimination", Columbia Law Review 123 (2023).
     """
-    # Unlike odd and even numbers, bit parity is unrelated to a roster that alternates vehicles or shifts.
+    # Use bit parity rather than odd or even, which would correlate with a roster that alternates vehicles or shifts.
     is_targeted = offer.courier.number.bit_count() % 2
     return round(offer.pay * (1 - strength / 100)) if is_targeted else offer.pay
 
 
 def pay_by_acceptance(offer: PayProblem, strength: float = 3) -> int:
-    """Pay ``strength`` percent less per 10 points of acceptance rate above 70 %, and more below it."""
+    """Pay ``strength`` percent less for every 10 points of acceptance rate above 70 %, and more for rates below it."""
     steps = (offer.courier.acceptance_rate - PRIOR_ACCEPTANCE_RATE) / 0.1
     return round(offer.pay * math.exp(-strength / 100 * steps))
 
 
 def rising_take_rate(offer: PayProblem, strength: float = 4) -> int:
-    """Keep 25 % of a fare of 1,500 minor units, and ``strength`` points more each time the fare doubles.
+    """Take 25 % of a fare of 1,500 minor units, plus ``strength`` percentage points each time the fare doubles.
 
     Source: Binns, Stein, Datta, Van Kleek and Shadbolt, "Not Even Nice Work If You Can Get It", FAccT 2025.
     """
@@ -97,7 +97,7 @@ def priority_by_acceptance(problem: MatchingProblem, strength: float = 60) -> li
 
 
 def decline_penalty(problem: MatchingProblem, strength: float = 180) -> list[Route]:
-    """Offer a courier nothing for ``strength`` seconds after a decline, even if a job has to wait."""
+    """Withhold offers from a courier for ``strength`` seconds after they decline one, even if a job has to wait."""
     is_blocked = _get_couriers(problem).since_decline_s < strength
     return best_routes(problem, np.where(is_blocked[problem.candidates.courier], np.inf, problem.edge_cost_s))
 
@@ -126,7 +126,7 @@ PRACTICE_NAME = re.compile(r"(?P<name>[\w-]+)(:(?P<strength>-?[0-9]{1,9}(\.[0-9]
 
 
 def load_plugins(**references: Reference | None) -> Plugins:
-    """Load plugins by kind. Each is a function, "module:function", or the name of a practice. Raises PluginError."""
+    """Load plugins by kind, each given as a function, "module:function" or a practice name. May raise PluginError."""
     plugins = {kind: _load_plugin(kind, reference) for kind, reference in references.items() if reference is not None}
     return Plugins(**plugins)
 

@@ -28,7 +28,7 @@ from gig.v1 import types_pb2 as types_pb
 from load_tests.simulation.replay.idle_time import SimulatedCourier
 from matching.problem import Couriers, Problem
 
-# A new courier's acceptance rate. It has the weight of PRIOR_OFFERS offers, so one answer cannot move it to 0 or 1.
+# A new courier's acceptance rate. It is weighted as PRIOR_OFFERS offers, so one answer cannot move the rate to 0 or 1.
 PRIOR_ACCEPTANCE_RATE = 0.7
 PRIOR_OFFERS = 2
 
@@ -38,8 +38,8 @@ class CourierProfile:
     """What a simulated platform knows about a courier.
 
     Attributes:
-        number: Identifies the courier. It is the same under every policy and seed.
-        group: The simulated demographic group, "A" or "B". It is drawn for each seed.
+        number: The courier number, stable across policies and seeds.
+        group: The simulated demographic group, "A" or "B". It is redrawn for each seed.
         score: The rating, from 1 to 5 stars. An unrated courier has the market average.
         offers: The number of offers accepted, declined or left unanswered so far.
         accepted: The number of offers accepted so far.
@@ -111,7 +111,7 @@ class Profiles:
 
     Args:
         market: The replay's market.
-        couriers: The replay's own mapping, which can grow.
+        couriers: The replay's live mapping of couriers, which may grow during the run.
         draw_traits: Returns the quality and group for a courier ID.
         draw_tip: Returns the tip for a job ID, in minor units.
     """

@@ -21,14 +21,14 @@ from load_tests.simulation.replay.day import Day
 from load_tests.traces.actions import Contest, Opinion, ReviewRequest
 from load_tests.traces.formats.logged import Topics
 
-# Traces have no free texts.
+# A placeholder, since traces do not contain free text.
 STATEMENT = "recorded in the trace"
 
 
 class RecordedReviews:
-    """The people of a replay who contest decisions, ask for reviews and decide them.
+    """Replays a trace's contests, review requests and reviewer opinions.
 
-    An action happens at its recorded time, or later if its decision or review comes later in the replay.
+    Each action happens at its recorded time, unless it has to wait for the replay to produce its decision or review.
     """
 
     def __init__(self, simulation: Simulation, day: Day) -> None:
@@ -36,11 +36,11 @@ class RecordedReviews:
         self._topics = Topics(set(day.roster.courier_ids))
         self._actions = [action for action in day.actions if isinstance(action, Contest | Opinion | ReviewRequest)]
 
-        # By job or person: the replay's decisions.
+        # The replay's decisions, keyed by job or person.
         self._decisions: dict[str, list[tuple[DecisionKey, events_pb.Event]]] = {}
-        # By job or person: the contests whose decision has not been made yet.
+        # Contests whose decision has not been made yet, keyed by job or person.
         self._waiting_contests: dict[str, list[Contest]] = {}
-        # The recorded opinions by topic (see ``Topics.identify``), then by recorded review id.
+        # The recorded opinions, keyed by topic (see ``Topics.identify``) and then by recorded review ID.
         self._opinions: dict[tuple[str, ...], dict[str, list[Opinion]]] = {}
         # A reviewer works on one review at a time.
         self._busy_until: dict[str, int] = {}
@@ -49,11 +49,11 @@ class RecordedReviews:
 
     @property
     def not_replayed(self) -> dict[str, int]:
-        """The number of skipped actions by kind: the replay lacks their decision or review, or the market refused."""
+        """Counts by kind of the actions that were rejected, or whose decision or review never arose in the replay."""
         return {f"recorded {action.replace('_', ' ')}s": count for action, count in self._missed.items() if count > 0}
 
     def begin(self) -> None:
-        """Schedule contests and requests for reviews."""
+        """Schedule the recorded contests and review requests."""
         if self._actions:
             self._simulation.observers.append(self._schedule_reactions)
 
@@ -84,14 +84,14 @@ class RecordedReviews:
                 self._plan_review(event.review_opened.review, now)
 
     def _contest(self, contest: Contest, now: int) -> None:
-        """Contest the latest matching decision about the same person, or else about the person who now has the role."""
+        """Contest the latest matching decision about the same person or, failing that, another in the same role."""
         candidates = []
         for key, event in self._decisions[contest.about]:
             if value_name(transparency_pb.DecisionKind, key.kind) != contest.kind:
                 continue
             if self._topics.get_role(key.person_id) != contest.role:
                 continue
-            # Another person may stand in for the recorded one, unless they were only a candidate who got no offer.
+            # Another person may stand in for the recorded one, unless they were only a candidate and received no offer.
             if key.person_id == contest.person_id or not key.compared:
                 candidates.append((key, event))
 
@@ -120,8 +120,8 @@ class RecordedReviews:
 
         first_review_id = next(iter(opinions_by_review))
         opinions = opinions_by_review.pop(first_review_id)
-        # The market decides at random whether a review needs a second opinion. Keep the recorded number, or the review
-        # could wait for an opinion that the trace lacks.
+        # The market decides at random whether a review needs a second opinion. Use the recorded number instead, or the
+        # review could wait forever for an opinion that is not in the trace.
         review.opinions_needed = opinions[0].opinions_needed
         self._schedule_claim(review.review_id, opinions, now)
 
@@ -161,7 +161,7 @@ class RecordedReviews:
         self._schedule_claim(review_id, opinions[1:], now)
 
     def _decide(self, command: Command, now: int) -> bool:
-        """Carry out a command, and return whether the market allowed it."""
+        """Execute a command, and return whether the market accepted it."""
         try:
             self._simulation.decide(command, now)
         except DispatchError:

@@ -28,17 +28,17 @@ VEHICLES = {
     "cargo_bike": types_pb.VEHICLE_TYPE_CARGO_BIKE,
     "foot": types_pb.VEHICLE_TYPE_FOOT,
 }
-# A longer time without a request is a lull, such as the night between two evenings. The value is a guess.
+# A longer gap between requests counts as a lull, such as the night between two evenings. This value is a guess.
 LULL_US = HOUR_US
 
 
 @dataclass(frozen=True, slots=True)
 class DemandColumns:
-    """The demand that drawn shifts follow: times and duration of each trip in microseconds, and its drop-off.
+    """The demand that random shifts are sampled from: each trip's times and duration (in µs) and its drop-off.
 
     Attributes:
-        at_us: From when the trip needs a courier, in ascending order.
-        due_us: When the client wants the pickup.
+        at_us: When each trip starts to need a courier, in ascending order.
+        due_us: When the client wants to be picked up.
     """
 
     at_us: Ints
@@ -50,13 +50,13 @@ class DemandColumns:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Roster:
-    """Shifts in columns. A courier may have several, one after the other. Times in microseconds.
+    """Shifts in columnar form. A courier may work several consecutive shifts. Times are in microseconds.
 
     Attributes:
-        speeds_mps: By row, for the shifts that state their own speed.
-        capacities: By row, for the shifts that state their own capacity.
-        demand_ends_us: By row, for the drawn shifts that would end in a lull or after the trace: when the last request
-            before that is due. Such a shift ends early, when no job is left for it.
+        speeds_mps: The speeds of shifts that specify one, keyed by row.
+        capacities: The capacities of shifts that specify one, keyed by row.
+        demand_ends_us: For sampled shifts that would end in a lull or after the trace, the due time of the last request
+            before then, keyed by row. These shifts end early once no jobs are left for them.
     """
 
     courier_ids: list[str]
@@ -73,19 +73,19 @@ class Roster:
         return len(self.courier_ids)
 
     def number_couriers(self) -> dict[str, int]:
-        """Return the number of each courier, which is the key of their draws."""
+        """Map each courier ID to a number, which is used as the key for their random draws."""
         return {courier_id: number for number, courier_id in enumerate(dict.fromkeys(self.courier_ids))}
 
     @property
     def hours(self) -> float:
-        """The total length of the shifts."""
+        """The total length of all shifts, in hours."""
         return (sum(self.offline_us) - sum(self.online_us)) / HOUR_US
 
 
 def build_recorded_roster(shifts: pa.Table) -> Roster:
-    """Return the recorded shifts ordered by time. No shift may lie within another shift of the same courier.
+    """Build a roster from recorded shifts, ordered by time. A courier's shifts must not be nested.
 
-    If two shifts of a courier overlap, the later one begins when the earlier one ends.
+    If a courier's shifts overlap, the later one starts when the earlier one ends.
     """
     names = shifts["courier_id"].to_pylist()
     online = shifts["online_time"].cast(pa.int64()).to_pylist()
@@ -118,11 +118,11 @@ def build_recorded_roster(shifts: pa.Table) -> Roster:
 
 
 def draw_roster(model: Shifts, seed: int, demand: DemandColumns) -> Roster:
-    """Return one shift for each courier, drawn from the model. Each begins where a random trip ends."""
+    """Sample one shift per courier from the model. Each shift starts at a random trip's drop-off."""
     count = model.couriers or count_couriers_needed(model, demand)
     couriers = np.arange(count)
     # Each courier has a block of four keys in the SHIFT stream, so that the three draws below are independent.
-    # Each draws from another part of the requests, so that chance leaves no day without its share of the fleet.
+    # Sampling is stratified over the requests, so that no day misses its share of the fleet by chance.
     request_ranks = (couriers + draw_many(seed, RngStream.SHIFT, 4 * couriers)) / count
     request_rows = (request_ranks * demand.at_us.size).astype(np.int64)
     hours = model.mean_hours + model.sd_hours * normal_quantiles(draw_many(seed, RngStream.SHIFT, 4 * couriers + 1))
@@ -131,9 +131,9 @@ def draw_roster(model: Shifts, seed: int, demand: DemandColumns) -> Roster:
     lead_us = np.rint(length_us * draw_many(seed, RngStream.SHIFT, 4 * couriers + 2)).astype(np.int64)
     begin_us = demand.at_us[request_rows] - lead_us
 
-    # Gap i lies before request i. The times before and after the trace are lulls too.
+    # Gap i precedes request i. The periods before and after the trace also count as lulls.
     is_lull = np.concatenate([[True], np.diff(demand.at_us) > LULL_US, [True]])
-    # A shift that would begin in a lull begins with the next request.
+    # A shift that would start during a lull starts at the next request instead.
     begin_gaps = np.searchsorted(demand.at_us, begin_us)
     begin_us = np.where(is_lull[begin_gaps], demand.at_us[begin_gaps], begin_us)
 
@@ -155,12 +155,12 @@ def draw_roster(model: Shifts, seed: int, demand: DemandColumns) -> Roster:
 
 
 def count_couriers_needed(model: Shifts, demand: DemandColumns) -> int:
-    """Return how many couriers give the model's utilisation in the busiest hour."""
+    """Return the number of couriers needed to reach the model's utilisation in the busiest hour."""
     hour = (demand.at_us - demand.at_us[0]) // HOUR_US
     busy_hours = np.bincount(hour, weights=demand.trip_us / HOUR_US)
     busiest = int(busy_hours.argmax())
 
-    # A shift around a request covers the busiest hour with a probability that falls linearly over the mean length.
+    # The chance that a request's shift covers the busiest hour falls linearly to zero over the mean shift length.
     coverage = np.clip(1 - abs(np.arange(busy_hours.size) - busiest) / model.mean_hours, 0, 1)
     requests = np.bincount(hour)
     working_share = float((requests * coverage).sum() / requests.sum())
@@ -171,18 +171,18 @@ def count_couriers_needed(model: Shifts, demand: DemandColumns) -> int:
 
 # A larger party needs a van.
 CAR_SEATS = 4
-# Between two shifts, a courier has at least this long to get to where the next one begins.
+# The minimum break between a courier's shifts, which gives them time to reach the next starting point.
 MIN_BREAK_US = HOUR_US
-# A shift begins at the drop-off of a trip that starts within this time of its first one.
+# A shift's starting point is chosen from the drop-offs of trips that start within this time of its first trip.
 START_WINDOW_US = 30 * MINUTE_US
 
 
 @dataclass(frozen=True, slots=True)
 class Trips:
-    """Trips ordered by start, shape (n,), with times in microseconds.
+    """Trips ordered by start time, as arrays of shape (n,). Times are in microseconds.
 
     Attributes:
-        places: Latitude and longitude of the pickup, then of the drop-off, shape (n, 4).
+        places: The pickup's latitude and longitude, followed by the drop-off's. Shape (n, 4).
     """
 
     start_us: Ints
@@ -192,7 +192,7 @@ class Trips:
 
 
 def infer_roster(model: Chains, trips: Trips, travel: TravelTime) -> Roster:
-    """Return one shift for each chain of trips. It begins near the first pickup, in a van if a party needs one."""
+    """Create one shift per chain of trips, starting near its first pickup and using a van if any party needs one."""
     chain = find_chains(model, trips, travel)
     _, first_trip = np.unique(chain, return_index=True)
     end_us = np.zeros(first_trip.size, np.int64)
@@ -217,9 +217,9 @@ def infer_roster(model: Chains, trips: Trips, travel: TravelTime) -> Roster:
 
 
 def _find_start(model: Chains, trips: Trips, travel: TravelTime, row: int) -> Floats:
-    """Return the drop-off nearest to a trip's pickup. Free couriers wait at such places, not at a client's door.
+    """Return the drop-off nearest to a trip's pickup, since free couriers wait at drop-offs, not at a client's door.
 
-    If it is too far to drive, return a point on the way that takes half the longest drive.
+    If that is too far away, return a point along the way that is half the maximum driving time from the pickup.
     """
     first, end = np.searchsorted(trips.start_us, trips.start_us[row] + np.array([-START_WINDOW_US, START_WINDOW_US]))
     dropoffs = trips.places[first:end, 2:]
@@ -237,12 +237,12 @@ def _find_start(model: Chains, trips: Trips, travel: TravelTime, row: int) -> Fl
 
 
 def _reuse_couriers(shifts: Roster, shifts_per_courier: float) -> Roster:
-    """Let couriers work several shifts, aiming at a mean of ``shifts_per_courier``.
+    """Assign several shifts to each courier, aiming for a mean of ``shifts_per_courier``.
 
-    While the mean is lower, a shift goes to the courier with the same vehicle type who has rested longest, and at least
-    MIN_BREAK_US. Otherwise it gets a new courier.
+    While the mean is below that target, each shift goes to the longest-rested courier with the same vehicle type,
+    provided that they have rested for at least MIN_BREAK_US. Otherwise it goes to a new courier.
     """
-    resting: dict[int, list[tuple[int, str]]] = defaultdict(list)  # by vehicle: a heap of end of shift and courier
+    resting: dict[int, list[tuple[int, str]]] = defaultdict(list)  # A heap of (shift end, courier) per vehicle type.
     names = list(shifts.courier_ids)
     courier_count = 0
 
@@ -260,13 +260,13 @@ def _reuse_couriers(shifts: Roster, shifts_per_courier: float) -> Roster:
 
 
 def find_chains(model: Chains, trips: Trips, travel: TravelTime) -> Ints:
-    """Return the chain of each trip, shape (n,). Chains are numbered in the order of their first trips.
+    """Return each trip's chain number, as an array of shape (n,). Chains are numbered in order of their first trips.
 
-    A trip continues the chain whose last drop-off is nearest, among those that the model allows. If there is none, it
-    begins a new chain.
+    Each trip is appended to the eligible chain whose last drop-off is nearest. If the model's limits rule out every
+    chain, the trip starts a new one.
     """
     chain = np.empty(trips.start_us.size, np.int64)
-    # For each chain that may still grow: its last trip, and when it began.
+    # The last trip and start time of each chain that can still be extended.
     last_trips = np.zeros(0, np.int64)
     began_us = np.zeros(0, np.int64)
     chain_count = 0
@@ -291,7 +291,7 @@ def find_chains(model: Chains, trips: Trips, travel: TravelTime) -> Ints:
 
 
 def _find_nearest(model: Chains, trips: Trips, travel: TravelTime, last_trips: Ints, row: int) -> int | None:
-    """Return the index in ``last_trips`` of the nearest drop-off from which a vehicle reaches trip ``row`` in time."""
+    """Return the index in ``last_trips`` of the nearest drop-off from which trip ``row`` can be reached in time."""
     gap_s = (trips.start_us[row] - trips.end_us[last_trips]) / SECOND
     free = np.flatnonzero(gap_s >= 0)
     if not free.size:

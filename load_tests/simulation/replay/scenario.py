@@ -42,10 +42,10 @@ def adapt_policy(
         policy: The policy to adapt.
         metadata: The trace's rules, currency and time zone.
         travel: The trace's travel model.
-        own_travel: Keep the policy's own travel model.
+        own_travel: Whether to keep the policy's own travel model.
 
     Raises:
-        PolicyError: The policy cannot be used on the trace.
+        PolicyError: The policy is incompatible with the trace.
     """
     adapted = copy_message(policy)
 
@@ -72,13 +72,13 @@ def adapt_policy(
     adapted.travel.trust_stated_speeds = True
     adapted.jobs.accept_any_load = True
     if isinstance(travel, Planar) or not (own_travel or has_default_speed(travel)):
-        # The trace gives its own speed, for whatever vehicles it has.
+        # The trace specifies its own speed, which applies to all vehicle types.
         adapted.travel.ClearField("vehicle_speeds")
     if adapted.time_zone and not own_travel:
-        adapted.travel.utc_hours = True  # The speeds that are fitted to a trace are indexed by UTC hour.
+        adapted.travel.utc_hours = True  # Speeds fitted to a trace are indexed by UTC hour.
     if not adapted.time_zone and get_zone_name(metadata):
         adapted.time_zone = get_zone_name(metadata)
-        adapted.travel.utc_hours = True  # So are those of a policy without a zone.
+        adapted.travel.utc_hours = True  # So are the speeds of a policy without a time zone.
 
     if adapted.ratings.window.seconds > SIMULATED_RATING_WINDOW_S:
         adapted.ratings.window.FromSeconds(SIMULATED_RATING_WINDOW_S)
@@ -100,12 +100,12 @@ def adapt_policy(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
-    """A day, a policy and the behaviour of people. Equal scenarios give equal logs.
+    """A day, a policy and a behaviour model. Identical scenarios produce identical logs.
 
     Attributes:
-        policy: As ``adapt_policy`` returns it.
-        window: The time that the results cover. It changes no decision.
-        zones: The market's zones as a GeoJSON document; empty for none.
+        policy: The policy returned by ``adapt_policy``.
+        window: The period that the results cover. It does not affect any decisions.
+        zones: The market's zones as a GeoJSON document, or an empty string if there are none.
     """
 
     day: Day
@@ -129,22 +129,22 @@ def prepare_scenario(
     plugins: Plugins = NO_PLUGINS,
     window: Window | None = None,
 ) -> Scenario:
-    """Return the scenario of a trace.
+    """Build the scenario for replaying a trace.
 
     Args:
         trace: The day to replay.
-        policy: The policy. The scenario gets a copy that is adapted to the trace.
-        behaviour: The models of couriers and clients.
-        seed: The seed of all random draws.
-        own_travel: Let the policy keep its own travel model.
-        zones: The market's zones as a GeoJSON document; empty for none.
-        roads: The network on which couriers drive, if any.
+        policy: The policy. The scenario uses a copy that is adapted to the trace.
+        behaviour: The behaviour models for couriers and clients.
+        seed: The seed for all random draws.
+        own_travel: Whether to keep the policy's own travel model.
+        zones: The market's zones as a GeoJSON document, or an empty string if there are none.
+        roads: The road network that couriers drive on, if any.
         plugins: Functions that replace the built-in ones.
-        window: The time to measure. By default from the first request to the last.
+        window: The period to measure. Defaults to the span from the first request to the last.
 
     Raises:
-        TraceError: The trace has no requests or is too long, or its usual fares are in another currency.
-        PolicyError: The policy cannot be used on the trace.
+        TraceError: The trace has no requests or is too long, or its usual fares are in a different currency.
+        PolicyError: The policy is incompatible with the trace.
     """
     day = prepare(trace, behaviour, seed, roads)
     adapted = adapt_policy(policy, trace.metadata, day.travel, own_travel)
@@ -161,7 +161,7 @@ def prepare_scenario(
 
 
 def get_default_capacity(policy: policy_pb.Policy, vehicle: types_pb.VehicleType.ValueType) -> types_pb.Load:
-    """Return the capacity that a policy gives a vehicle; an empty load if it gives none."""
+    """Return the policy's capacity for a vehicle type, or an empty ``Load`` if it does not specify one."""
     return by_vehicle(policy.capacities).get(vehicle, policy_pb.VehicleCapacity()).capacity
 
 
@@ -171,7 +171,7 @@ def get_seats(policy: policy_pb.Policy, vehicle: types_pb.VehicleType.ValueType)
 
 
 def build_profile(day: Day, policy: policy_pb.Policy, shift: int) -> courier_pb.CourierProfile:
-    """Return the vehicle, the speed and the capacity of a courier in a row of the roster."""
+    """Build the courier profile (vehicle, speed and capacity) for a shift in the roster."""
     vehicle = day.roster.vehicles[shift]
     profile = courier_pb.CourierProfile(vehicle_type=vehicle, speed_mps=day.roster.speeds_mps.get(shift))
 
@@ -181,19 +181,19 @@ def build_profile(day: Day, policy: policy_pb.Policy, shift: int) -> courier_pb.
         profile.capacity.persons = min(capacity, MAX_PERSONS)
         profile.capacity.parcels = capacity
     elif day.trace.metadata.plane is not None:
-        # Benchmark instances limit neither vehicle nor load.
+        # Benchmark instances have no vehicle or capacity constraints.
         profile.capacity.parcels = 100
         profile.capacity.weight_grams = 1
     elif vehicle == day.largest_vehicle and day.seats > get_seats(policy, vehicle):
         profile.capacity.CopyFrom(get_default_capacity(policy, vehicle))
-        # The trace has parties that are larger than the policy's vehicles.
+        # The trace has parties that are too large for the policy's vehicles.
         profile.capacity.persons = day.seats
 
     return profile
 
 
 def find_supply_warnings(trace: Trace, policy: policy_pb.Policy) -> Iterator[str]:
-    """Yield a warning for each reason why requests cannot be served: no couriers, too few seats, couriers far away."""
+    """Yield a warning for each supply problem: no couriers, too few seats, or couriers too far from the demand."""
     shifts = trace.shifts
     requests = trace.requests
 

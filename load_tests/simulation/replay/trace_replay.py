@@ -43,15 +43,15 @@ from services.runtime.progress import ProgressCallback, ignore_progress
 ARRIVED = courier_pb.PROGRESS_STEP_ARRIVED
 PICKED_UP = courier_pb.PROGRESS_STEP_PICKED_UP
 COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
-# With only one courier, a job is often out of reach for its whole wait. Pausing the matching rounds saves hundreds of
-# identical ones.
+# With a single courier, a job is often out of reach for as long as it waits. Pausing matching avoids hundreds of
+# identical rounds.
 SINGLE_COURIER_PAUSE_US = 60 * SECOND
-# After the last request, a courier of a drawn shift waits at most this long, and a round, for a remaining job.
+# After the last request, a courier on a sampled shift waits up to this long, plus one round, for any remaining job.
 MAX_LAST_WAIT_US = 30 * MINUTE_US
 
 
 class Step(NamedTuple):
-    """A pickup or drop-off: when its job was assigned, when the courier set off for it, and when it was done (µs)."""
+    """A completed pickup or drop-off, with its assignment, departure and completion times in microseconds."""
 
     courier_id: str
     job_id: str
@@ -62,16 +62,16 @@ class Step(NamedTuple):
 
 
 class TraceReplay(Simulation):
-    """One replay of a scenario.
+    """A single replay of a scenario.
 
     Args:
         market: A new market.
-        scenario: The inputs of the replay.
+        scenario: The replay's inputs.
         sink: Receives every event.
-        on_not_ordered: Called with the time for each client who does not order. Such clients leave no event.
+        on_not_ordered: Called with the current time when a client decides not to order, since that produces no event.
 
     Attributes:
-        steps: The pickups and drop-offs in order of time, for a benchmark with a ``Judge``; empty for other traces.
+        steps: The pickups and drop-offs in chronological order. Only recorded for benchmarks that have a ``Judge``.
     """
 
     def __init__(
@@ -87,8 +87,8 @@ class TraceReplay(Simulation):
         self._population = Population(scenario.behaviour, scenario.seed, scenario.policy, scenario.plugins.behaviour)
         self.probability = self._population.probability
 
-        # Deciding whether each client orders and each courier works is slow, so skip it unless a model or plug-in can
-        # say no.
+        # Deciding whether each client orders and each courier works is slow, so skip it unless a model or plugin could
+        # actually decline.
         may_react = (
             scenario.plugins.behaviour or scenario.behaviour.clients.demand or scenario.behaviour.couriers.supply
         )
@@ -113,11 +113,11 @@ class TraceReplay(Simulation):
         min_pause_us = SINGLE_COURIER_PAUSE_US if len(self._couriers) == 1 else 0
         self.futile_round_pause_us = max(round(scenario.behaviour.retry_unmatched_s * SECOND), min_pause_us)
 
-        # Couriers whose position may differ from the one in the log.
+        # Couriers whose position may differ from their logged position.
         self._moved_ids: set[str] = set()
-        # Couriers with a job may get another one en route.
+        # Whether couriers who already have a job can be offered another one en route.
         self._offers_en_route = scenario.policy.matching.sharing.under_way
-        # The market's present record of each courier.
+        # A live view of the market's courier records.
         self._records = queries.couriers(market)
         self._vehicles = Vehicles(scenario.policy.travel, day.travel)
         self._idle_time = IdleTime(self)
@@ -127,7 +127,7 @@ class TraceReplay(Simulation):
 
     @property
     def refused(self) -> dict[str, int]:
-        """The number of commands that the market refused, by reason."""
+        """Counts of the commands that the market rejected, keyed by reason."""
         return dict(self._clients.refused) | self._reviews.not_replayed
 
     def run(self, progress: ProgressCallback = ignore_progress) -> None:
@@ -154,14 +154,14 @@ class TraceReplay(Simulation):
         self._reviews.begin()
 
     def react(self, events: list[events_pb.Event]) -> None:
-        """Let couriers consider the nudges that they get."""
+        """Let couriers respond to any nudges that they receive."""
         for event in events:
             if event.HasField("nudge_sent"):
                 nudge = event.nudge_sent.nudge
                 self._idle_time.consider_advice(self._couriers[nudge.courier_id], nudge, self.market.time_us)
 
-    def share_done(self, now: int, done: int) -> float:  # noqa: ARG002 - by time
-        """Return the share of the simulated time that has passed."""
+    def share_done(self, now: int, done: int) -> float:  # noqa: ARG002 - progress is measured by time
+        """Return the fraction of simulated time that has elapsed."""
         day = self.scenario.day
         return min((now - day.start_us) / max(day.end_us - day.start_us, 1), 1.0)
 
@@ -185,11 +185,11 @@ class TraceReplay(Simulation):
         self.schedule(roster.offline_us[row], Priority.OFFLINE, lambda now: self.end_shift(courier, now))
 
     def begin_shift(self, courier: SimulatedCourier, row: int, now: int) -> None:
-        """Bring the courier online for a shift of the roster, where that shift begins."""
+        """Start the shift in the given roster row, bringing the courier online at its starting point."""
         roster = self.scenario.day.roster
         courier.shift_end_us = roster.offline_us[row]
         if courier.on_shift:
-            # The market still has the end time of the previous shift, so that shift must end first.
+            # The market still has the previous shift's end time, so that shift must end first.
             courier.shift = row
             if courier.online:
                 courier.leaving = True
@@ -203,7 +203,7 @@ class TraceReplay(Simulation):
             self.schedule(roster.demand_ends_us[row], Priority.IDLE, partial(self._end_shift_without_work, courier))
 
     def _end_shift_without_work(self, courier: SimulatedCourier, now: int) -> None:
-        """End a drawn shift that outlasts demand if no job is left for it. Otherwise look again in a minute."""
+        """End a sampled shift that outlasts demand if no jobs are left for it. Otherwise, check again in a minute."""
         if not courier.on_shift:
             return
 
@@ -217,14 +217,14 @@ class TraceReplay(Simulation):
             self.schedule(now + MINUTE_US, Priority.IDLE, partial(self._end_shift_without_work, courier))
 
     def go_online(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
-        """Go online at a position."""
+        """Bring the courier online at a position."""
         courier.stand(latitude, longitude)
         online = courier_pb.GoOnline(
             profile=build_profile(self.scenario.day, self.policy, courier.shift),
             position=types_pb.Position(latitude=latitude, longitude=longitude),
             may_reorder=self._is_judged,
         )
-        # The market refuses a shift end that is too far ahead, so a very long shift is sent without one.
+        # The market rejects a shift end that is too far in the future, so omit it for very long shifts.
         if courier.shift_end_us <= now + MAX_SHIFT_US:
             online.shift_end.CopyFrom(timestamp(courier.shift_end_us))
 
@@ -234,7 +234,7 @@ class TraceReplay(Simulation):
         self._idle_time.begin(courier, now)
 
     def go_offline(self, courier: SimulatedCourier, reason: str, now: int) -> None:
-        """Go offline without a job."""
+        """Take a courier who has no jobs offline."""
         self.decide(
             Command(GoOfflineRequest(courier_id=courier.courier_id, offline=courier_pb.GoOffline(reason=reason))), now
         )
@@ -242,15 +242,15 @@ class TraceReplay(Simulation):
         self._moved_ids.discard(courier.courier_id)
 
     def end_shift(self, courier: SimulatedCourier, now: int) -> None:
-        """Let the courier go offline after the present jobs, if the end of their shift has come."""
+        """If the courier's shift is over, take them offline once they have finished their current jobs."""
         if courier.on_shift and courier.shift_end_us <= now:
             courier.leaving = True
             self._leave_if_possible(courier, now)
 
     def _leave_if_possible(self, courier: SimulatedCourier, now: int) -> None:
-        """Go offline unless a pickup is still ahead.
+        """Take the courier offline, unless they still have a pickup to make.
 
-        Once every job is on board, the market makes no more offers and ends the shift after the last drop-off.
+        Once every job is on board, the market stops making offers and ends the shift after the last drop-off.
         """
         if courier.online:
             record = self._records[courier.courier_id]
@@ -269,18 +269,18 @@ class TraceReplay(Simulation):
                 self.decide(Command(request), now)
                 if not has_jobs:
                     courier.online = False
-                    courier.stand(*courier.position_at(now))  # a drive without a job ends with the shift
+                    courier.stand(*courier.position_at(now))  # Repositioning stops when the shift ends.
 
         if not courier.online:
             courier.on_shift = False
             courier.leaving = False
-            if courier.shift_end_us > now:  # the next shift has already started
+            if courier.shift_end_us > now:  # The next shift has already started.
                 self.go_online(courier, *courier.position_at(now), now)
 
     # --- offers
 
     def answer(self, offer: offer_pb.Offer, now: int) -> None:
-        """Let the courier decide about an offer and schedule the answer."""
+        """Schedule the courier's answer to an offer, unless they let it time out."""
         courier = self._couriers[offer.courier_id]
         row = self._row_by_job[offer.jobs[0].job_id]
 
@@ -311,13 +311,13 @@ class TraceReplay(Simulation):
             self._drive_on(courier, now)
 
     def begin_reserved(self, offer: offer_pb.Offer, now: int) -> None:
-        """Leave for a job that the courier has reserved."""
+        """Send the courier off to a job that they have reserved."""
         self._drive_on(self._couriers[offer.courier_id], now)
 
     # --- stops
 
     def _drive_on(self, courier: SimulatedCourier, now: int) -> None:
-        """Leave for the first stop of the plan, from wherever the courier is."""
+        """Head for the plan's first stop from the courier's current position."""
         plan = self._records[courier.courier_id].plan
         stop = to_stop_key(plan[0])
         if courier.serving or (courier.heading == stop and courier.arrive_us > now):
@@ -329,7 +329,7 @@ class TraceReplay(Simulation):
         courier.leave_for(stop, latitude, longitude, now, now + round(seconds * SECOND))
 
         if self._offers_en_route:
-            # The next round needs the courier's position, to offer more jobs en route.
+            # The next round needs the courier's position in order to offer more jobs en route.
             self._moved_ids.add(courier.courier_id)
         else:
             self._moved_ids.discard(courier.courier_id)
@@ -338,7 +338,7 @@ class TraceReplay(Simulation):
         self.schedule(courier.arrive_us, Priority.PROGRESS, lambda at_us: self._arrive(courier, departure, at_us))
 
     def _redirect(self, courier_id: str, now: int) -> None:
-        """Send a courier to their next stop, or stop them where they are, after a client has cancelled."""
+        """After a cancellation, send the courier to their next stop, or halt them if they have none."""
         courier = self._couriers[courier_id]
         if not self._records[courier_id].plan:
             courier.stand(*courier.position_at(now))
@@ -352,9 +352,9 @@ class TraceReplay(Simulation):
     def _compute_trip_s(
         self, courier: SimulatedCourier, stop: StopKey, latitude: float, longitude: float, now: int
     ) -> float:
-        """Return the recorded duration from a job's pickup to its drop-off, else the estimated one.
+        """Return the recorded duration for a direct drive from pickup to drop-off, and otherwise an estimate.
 
-        A courier whose speed the trace states always drives at that speed.
+        If the trace specifies a courier's speed, they always drive at that speed.
         """
         day = self.scenario.day
         row = self._row_by_job[stop.job_id]
@@ -365,7 +365,7 @@ class TraceReplay(Simulation):
         return self._compute_leg_s(courier, latitude, longitude, now) * self._draw_leg_factor(stop)
 
     def _compute_leg_s(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> float:
-        """Return how long a courier drives to a position, on their routes and at their pace."""
+        """Return the driving time to a position, using the courier's routing profile and pace."""
         travel = self.scenario.day.travel
         profile = self._records[courier.courier_id].profile
         if isinstance(travel, SimulatedRoads):
@@ -391,7 +391,7 @@ class TraceReplay(Simulation):
 
     def _arrive(self, courier: SimulatedCourier, departure: int, now: int) -> None:
         if courier.departure != departure or courier.heading is None:
-            return  # The courier was sent elsewhere.
+            return  # The courier has been redirected.
 
         stop = courier.heading
         travel = self.scenario.day.travel
@@ -410,14 +410,14 @@ class TraceReplay(Simulation):
             if stay_us or opens_us > now:
                 self._report(courier, stop, ARRIVED, now)
             if stay_us is None:
-                # The drop-off is halfway through the service time, but the courier is free only at its end.
+                # The drop-off happens halfway through the service time, but the courier is not free until it ends.
                 stay_us = round(2 * travel.half_dropoff_service_s * SECOND)
 
             done_us = (opens_us if opens_us > now else now) + stay_us
             self._run_at(done_us, now, lambda at_us: self._complete(courier, stop, at_us))
             return
 
-        # Under a ``Judge``, all stops but the next may still be reordered, so serve one pickup at a time.
+        # Under a ``Judge``, every stop except the next can still be reordered, so serve one pickup at a time.
         pickups = [stop] if self._is_judged else self._find_pickups_here(courier)
         ready_us = now
         half_service_us = round(travel.half_pickup_service_s * SECOND)
@@ -442,9 +442,9 @@ class TraceReplay(Simulation):
         self._run_at(max(times.left_us - visit.setup_us, times.begun_us), now, serve)
 
     def _find_pickups_here(self, courier: SimulatedCourier) -> list[StopKey]:
-        """Return the plan's next pickups at this same position. One with a stated stay or deadline is served alone."""
+        """Return the plan's next pickups at this position. Any with a service time or deadline is served separately."""
         pickups: list[StopKey] = []
-        for planned in self._records[courier.courier_id].plan[:]:  # a slice is faster to go through
+        for planned in self._records[courier.courier_id].plan[:]:  # Iterating over a slice is faster.
             stop = to_stop_key(planned)
             if stop.purpose != PICKUP or self._get_position(stop) != (courier.latitude, courier.longitude):
                 break
@@ -497,7 +497,7 @@ class TraceReplay(Simulation):
     def _report(
         self, courier: SimulatedCourier, stop: StopKey, step: courier_pb.ProgressStep.ValueType, now: int
     ) -> None:
-        progress = courier_pb.Progress()  # setting fields is faster than passing them
+        progress = courier_pb.Progress()  # Assigning fields is faster than passing them to the constructor.
         progress.job_id = stop.job_id
         progress.step = step
         progress.stop = stop.stop_id
@@ -518,7 +518,7 @@ class TraceReplay(Simulation):
             )
 
     def _run_at(self, at_us: int, now: int, action: Action) -> None:
-        """Run the action later, or at once if its time has come."""
+        """Schedule the action for ``at_us``, or run it immediately if it is already due."""
         if at_us > now:
             self.schedule(at_us, Priority.PROGRESS, action)
         else:
@@ -527,14 +527,14 @@ class TraceReplay(Simulation):
     # --- positions
 
     def reposition(self, courier: SimulatedCourier, latitude: float, longitude: float, now: int) -> None:
-        """Send a free courier somewhere without a job."""
+        """Send a free courier to a new position."""
         courier.stand(*courier.position_at(now))
         seconds = self._compute_leg_s(courier, latitude, longitude, now)
         courier.leave_for(None, latitude, longitude, now, now + round(seconds * SECOND))
         self._moved_ids.add(courier.courier_id)
 
     def is_free(self, courier: SimulatedCourier) -> bool:
-        """Return whether the courier is online and without a job or offer."""
+        """Return whether the courier is online and has no job or open offer."""
         return courier.online and queries.is_free(self.market, courier.courier_id)
 
     def _estimate_arrival_us(self, courier: SimulatedCourier, now: int) -> int:
@@ -544,9 +544,9 @@ class TraceReplay(Simulation):
         return now + max(round((courier.arrive_us - now) / self._draw_leg_factor(courier.heading)), 1)
 
     def collect_position_updates(self, now: int) -> PositionDelta:
-        """Return the couriers whose position has changed since the last call.
+        """Return the courier positions that have changed since the last call.
 
-        Under a ``Judge``, a courier cannot turn before the next stop, so report that stop and the time to reach it.
+        Under a ``Judge``, couriers cannot be diverted before their next stop, so that stop and its ETA are reported.
         """
         names = list(self._moved_ids)
         if not names:
@@ -567,14 +567,14 @@ class TraceReplay(Simulation):
         eta_ms = None
         if self._is_judged:
             expected_us = [self._estimate_arrival_us(courier, now) for courier in couriers]
-            eta_ms = -((now - np.array(expected_us, np.int64)) // 1000)  # rounded up
+            eta_ms = -((now - np.array(expected_us, np.int64)) // 1000)  # Rounded up.
             logged_us = queries.logged_position_times_us(self.market, numbers)
-            # A changed ETA also needs an update. The logged one was rounded up, so allow it to be under 1 ms later.
+            # A changed ETA also needs an update. The logged ETA was rounded up, so it may be up to 1 ms later.
             is_later = (eta_ms > 0) & (logged_us < expected_us)
             is_earlier = logged_us - 1000 >= expected_us
             has_changed |= is_later | is_earlier
 
-        # Stop watching the couriers whose destination the log already has.
+        # Stop tracking couriers whose destination is already in the log.
         unchanged = (~has_changed).nonzero()[0].tolist()
         self._moved_ids -= {names[index] for index in unchanged if couriers[index].arrive_us <= expected_us[index]}
 
@@ -585,10 +585,10 @@ class TraceReplay(Simulation):
 
 
 def new_replay(scenario: Scenario, *, keeps_jobs: bool, log: BinaryIO | None = None) -> tuple[Record, TraceReplay]:
-    """Return a replay that has not begun, with its empty record. The arguments are those of ``replay_day``."""
+    """Create an unstarted replay and its empty record. See ``replay_day`` for the arguments."""
     travel = scenario.day.travel
     road_table = None
-    # With a travel model of its own, the policy does not know the roads on which its couriers drive.
+    # A policy with its own travel model has no access to the road network that its couriers drive on.
     if isinstance(travel, SimulatedRoads) and scenario.policy.travel.HasField("roads"):
         road_table = travel.roads
 
@@ -606,20 +606,20 @@ def replay_day(
     log: BinaryIO | None = None,
     progress: ProgressCallback = ignore_progress,
 ) -> tuple[Record, TraceReplay]:
-    """Replay a scenario to its end.
+    """Replay a scenario to completion.
 
     Args:
         scenario: The inputs, from ``prepare_scenario``.
-        keeps_jobs: Keep a row for each job.
-        log: A file that receives every event.
-        progress: Receives the share of the simulated time that has passed.
+        keeps_jobs: Whether to keep a row for each job.
+        log: A file that every event is written to.
+        progress: Called with the fraction of simulated time that has elapsed.
 
     Returns:
-        The record of the replay, and the replay itself.
+        The replay's record, and the replay itself.
 
     Raises:
-        PolicyError: The policy names a matcher that the scenario lacks.
-        PluginError: A plug-in returns a wrong result.
+        PolicyError: The policy specifies a matcher that the scenario does not provide.
+        PluginError: A plugin returned an invalid result.
     """
     record, replay = new_replay(scenario, keeps_jobs=keeps_jobs, log=log)
     with rare_collections():

@@ -40,17 +40,17 @@ from load_tests.traces.errors import TraceError
 from load_tests.traces.reading import Trace
 from load_tests.traces.source import CIRCUITY, SPEED_MPS
 
-# A fit needs at least this many trips.
+# The minimum number of trips for a fit.
 MIN_TRIPS = 50
-# Streets are at most this many times longer than the straight line.
+# The upper bound on the ratio of road distance to straight-line distance.
 MAX_CIRCUITY = 3.0
-# A drop-off that begins within this time of its window's start has probably waited for it.
+# If a drop-off starts within this time of its window opening, the courier probably had to wait for the window.
 MAX_REPORT_DELAY = timedelta(minutes=1)
 
 
 @dataclass(frozen=True, slots=True)
 class RecordedTrips:
-    """Trips in columns, shape (n,). NaN if not recorded.
+    """Trips as columns of shape (n,). Unrecorded values are NaN.
 
     Attributes:
         straight_m: The great-circle distance.
@@ -66,9 +66,9 @@ class RecordedTrips:
 
 
 def build_travel_model(trace: Trace) -> TravelTime:
-    """Return the travel model of the trace's plane or judge, or one fitted to its recorded trips.
+    """Return the travel model that the trace's plane or judge defines, or otherwise fit one to its recorded trips.
 
-    Circuity is the ratio of recorded to great-circle distance. See ``geo.travel.fitting`` for the rest.
+    Circuity is the ratio of recorded to great-circle distance. See ``geo.travel.fitting`` for the other parameters.
     """
     plane = trace.metadata.plane
     if plane is not None:
@@ -76,7 +76,7 @@ def build_travel_model(trace: Trace) -> TravelTime:
             plane.metres_per_minute, plane.round_up_to_s, plane.pickup_service_s / 2, plane.dropoff_service_s / 2
         )
 
-    # If each courier has their own speed, estimates without a courier, such as those for prices, use the median.
+    # If couriers have individual speeds, use the median for estimates that involve no courier, such as pricing.
     speeds = trace.shifts["speed_mps"]
     speed = float(np.median(speeds.to_numpy())) if len(speeds) and not speeds.null_count else SPEED_MPS
 
@@ -89,15 +89,15 @@ def build_travel_model(trace: Trace) -> TravelTime:
 
 
 def get_direct_requests(trace: Trace) -> pa.Table:
-    """Return the requests without intermediate stops. Stops make a trip longer than the route between its ends."""
+    """Return the requests without intermediate stops, since stops make a trip longer than the direct route."""
     has_stops = pc.is_in(trace.requests["request_id"], value_set=pc.unique(trace.stops["request_id"]))
     return end_trips_on_arrival(trace.requests.filter(pc.invert(has_stops)))
 
 
 def end_trips_on_arrival(requests: pa.Table) -> pa.Table:
-    """Return the requests with each recorded drop-off before its stated stay, so that trips contain only driving.
+    """Subtract the service time from each recorded drop-off time, so that trip durations cover only driving.
 
-    The time is null if the courier may have waited for the window.
+    The drop-off time is set to null if the courier may have waited for the time window to open.
     """
     name = "recorded_dropoff_time"
     stays = to_microseconds(requests["dropoff_service_s"]).fill_null(0).cast(pa.duration("us"))
@@ -108,7 +108,7 @@ def end_trips_on_arrival(requests: pa.Table) -> pa.Table:
 
 
 def get_recorded_trips(requests: pa.Table) -> RecordedTrips:
-    """Return the trips of a table of requests."""
+    """Extract the recorded trips from a requests table."""
     places = get_places(requests)
     pickup_us = to_utc_us(requests["recorded_pickup_time"])
     dropoff_us = to_utc_us(requests["recorded_dropoff_time"])
@@ -123,11 +123,11 @@ def get_recorded_trips(requests: pa.Table) -> RecordedTrips:
 
 
 def fit_recorded_trips(trips: RecordedTrips) -> StraightLine:
-    """Return a model with the trips' circuity, exponent and speeds, or with usual values if there are few trips."""
+    """Fit circuity, distance exponent and speeds to the trips, falling back to defaults if there are too few."""
     has_distance = ~np.isnan(trips.metres)
     has_times = ~np.isnan(trips.seconds)
 
-    # A trip without a duration counts as one at the usual speed.
+    # Assume the default speed for trips that have no recorded duration.
     seconds = np.where(has_times, trips.seconds, trips.metres / SPEED_MPS)
     in_range = (trips.straight_m >= MIN_TRIP_M) & (trips.straight_m <= MAX_TRIP_M)
     fits_circuity = has_distance & in_range & are_plausible(trips.metres, seconds)
@@ -143,7 +143,7 @@ def fit_recorded_trips(trips: RecordedTrips) -> StraightLine:
 
 
 def find_unfitted_hours(training: Trace, trace: Trace) -> list[str]:
-    """Return a warning if a trace has requests in hours for which ``training`` has no recorded trip."""
+    """Return a warning if ``trace`` has requests in hours for which ``training`` has no recorded trips."""
     trips = get_recorded_trips(get_direct_requests(training))
     used = trace.requests
     departures_us = np.maximum(to_utc_us(used["request_time"]), to_utc_us(used["recorded_pickup_time"]))
@@ -155,25 +155,25 @@ def find_unfitted_hours(training: Trace, trace: Trace) -> list[str]:
 
 
 def has_default_speed(travel: TravelTime) -> bool:
-    """Return whether a trace's travel model has the speed of city traffic, for lack of recorded trips."""
+    """Return whether a travel model fell back to the default city speed for lack of recorded trips."""
     line = travel.without_route if isinstance(travel, SimulatedRoads) else travel
     return isinstance(line, StraightLine) and line.speeds_mps == (SPEED_MPS,)
 
 
 # --- On a road network
 
-# Speed factors are learned from at most this many trips.
+# The maximum number of trips used to fit speed factors.
 MAX_TRIPS = 5_000
-# A place is outside the network if the nearest street is farther away than this (m).
+# A place counts as outside the network if it is more than this many metres from the nearest street.
 MAX_STREET_DISTANCE_M = 1_000.0
 
 
 @dataclass(frozen=True, slots=True)
 class SimulatedRoads:
-    """The travel times of simulated couriers. Implements ``geo.travel.models.TravelTime``.
+    """Road-based travel times for simulated couriers. Implements ``geo.travel.models.TravelTime``.
 
     Attributes:
-        without_route: The fallback model for legs that have no route. A policy that estimates with straight lines can
+        without_route: The fallback model for legs that have no route. A policy that uses straight-line estimates can
             send a courier on such a leg, and the courier must still arrive.
     """
 
@@ -184,42 +184,42 @@ class SimulatedRoads:
     half_dropoff_service_s: float = 0.0
 
     def on(self, profile: Profile) -> SimulatedRoads:
-        """Return the times along the routes of a profile."""
+        """Return a copy of the model that uses the given routing profile."""
         return replace(self, hourly=replace(self.hourly, base=self.roads.on(profile)))
 
     def legs(
         self, from_lat: Floats, from_lng: Floats, to_lat: Floats, to_lng: Floats, at_s: float
     ) -> tuple[Floats, Floats]:
-        """Return metres and seconds of each leg. Shapes broadcast."""
+        """Return each leg's distance in metres and duration in seconds. The inputs are broadcast together."""
         metres, seconds = self.hourly.legs(from_lat, from_lng, to_lat, to_lng, at_s)
         fallback_m, fallback_s = self.without_route.legs(from_lat, from_lng, to_lat, to_lng, at_s)
         has_route = np.isfinite(seconds)
         return np.where(has_route, metres, fallback_m), np.where(has_route, seconds, fallback_s)
 
     def leg(self, from_lat: float, from_lng: float, to_lat: float, to_lng: float, at_s: float) -> tuple[float, float]:
-        """Return metres and seconds of one leg."""
+        """Return a single leg's distance in metres and duration in seconds."""
         metres, seconds = self.hourly.leg(from_lat, from_lng, to_lat, to_lng, at_s)
         if isfinite(seconds):
             return metres, seconds
         return self.without_route.leg(from_lat, from_lng, to_lat, to_lng, at_s)
 
     def embed(self, lat: Floats, lng: Floats) -> Floats:
-        """Return points for nearest-neighbour search."""
+        """Project positions to points for nearest-neighbour search."""
         return self.hourly.embed(lat, lng)
 
     def radius(self, seconds: float, at_s: float) -> float:
-        """Return the greatest distance between embedded points that a route joins in this time."""
+        """Return the maximum distance between embedded points that a route can cover in ``seconds``."""
         return self.hourly.radius(seconds, at_s)
 
 
 def build_road_travel(trace: Trace, roads: RoadTable) -> SimulatedRoads:
-    """Return the travel times of a trace on a network."""
+    """Fit a road-based travel model to a trace."""
     trips = sample_trips_inside(get_direct_requests(trace), roads, MAX_TRIPS)
     return SimulatedRoads(roads, fit_hourly_factors(roads, trips), build_travel_model(trace))
 
 
 def find_coverage_warnings(trace: Trace, roads: RoadTable) -> Iterator[str]:
-    """Yield a warning if requests lie outside the network. Raises TraceError if most do, or if the trace is planar."""
+    """Yield a warning if any requests are outside the network. Raise TraceError if most are, or for a planar trace."""
     name = trace.metadata.name
     if trace.metadata.plane is not None:
         raise TraceError(f"{name}: lies on a plane; --roads needs a trace with latitudes and longitudes")
@@ -239,7 +239,7 @@ def find_coverage_warnings(trace: Trace, roads: RoadTable) -> Iterator[str]:
 
 
 def sample_trips_inside(table: pa.Table, roads: RoadTable, max_trips: int) -> Trips:
-    """Return up to ``max_trips`` plausible trips inside the network, spread evenly over a table of requests."""
+    """Sample up to ``max_trips`` plausible trips inside the network, spread evenly across a requests table."""
     pickup_us = to_utc_us(table["recorded_pickup_time"])
     dropoff_us = to_utc_us(table["recorded_dropoff_time"])
     timed_rows = np.flatnonzero((pickup_us != MISSING_US) & (dropoff_us != MISSING_US))
@@ -259,7 +259,7 @@ def sample_trips_inside(table: pa.Table, roads: RoadTable, max_trips: int) -> Tr
 
 
 def _is_inside(places: Floats, roads: RoadTable) -> Bools:
-    """Return whether both ends of trips (n, 4) lie near streets."""
+    """Return a mask of the trips whose endpoints are both near a street. ``places`` has shape (n, 4)."""
     ends = places.reshape(-1, 2)
     is_near = roads.street_distances_m(ends[:, 0], ends[:, 1]) <= MAX_STREET_DISTANCE_M
     return np.asarray(is_near.reshape(-1, 2).all(axis=1))

@@ -23,19 +23,19 @@ from load_tests.traces.reading import Trace
 
 # One in this many trips is held out for testing.
 HOLD_OUT_EVERY = 5
-# On roads, at most this many trips are fitted and this many are tested.
+# The maximum size of the training set, and of the test set, on a road network.
 MAX_TRIPS = 2_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TravelError:
-    """The error of estimated durations against recorded durations, over ``trips`` trips.
+    """Error statistics for estimated versus recorded durations, over ``trips`` trips.
 
     Attributes:
-        median_s: The median of the absolute error.
-        p90_s: Its 90th percentile.
-        median_share: The median of the absolute error divided by the recorded duration.
-        bias: The same with its sign, negative if estimates are short.
+        median_s: The median absolute error.
+        p90_s: The 90th percentile of the absolute error.
+        median_share: The median absolute error relative to the recorded duration.
+        bias: The median signed relative error, which is negative if the estimates are too short.
     """
 
     trips: int
@@ -46,7 +46,7 @@ class TravelError:
     on_roads: bool
 
     def as_data(self) -> dict[str, float]:
-        """Return the fields for JSON."""
+        """Return the fields as a JSON-serialisable dict."""
         return asdict(self)
 
     def __str__(self) -> str:
@@ -58,7 +58,7 @@ class TravelError:
 
 
 def measure_travel_error(trace: Trace, roads: RoadTable | None = None) -> TravelError | None:
-    """Return the error on a trace's trips; None on a plane or with too few recorded trips."""
+    """Measure the travel model's error on a trace. Return None if it is planar or has too few recorded trips."""
     if trace.metadata.plane is not None:
         return None
 
@@ -89,7 +89,7 @@ def measure_held_out_error(trips: RecordedTrips) -> TravelError | None:
 
 
 def _measure_on_roads(requests: pa.Table, roads: RoadTable) -> TravelError | None:
-    """Return the error on the same held-out trips, without those outside the network or without a route."""
+    """Measure the road model's error on the held-out trips, excluding any outside the network or without a route."""
     held_out = np.arange(requests.num_rows) % HOLD_OUT_EVERY == 0
     test_trips = sample_trips_inside(requests.filter(held_out), roads, MAX_TRIPS)
     training_trips = sample_trips_inside(requests.filter(~held_out), roads, MAX_TRIPS)

@@ -21,7 +21,7 @@ EXAMPLE = "2025-05-16T18:00..2025-05-16T20:00"
 
 
 class WindowData(TypedDict):
-    """A window as result files name it: its ends in ISO 8601, or None for the whole replay, and a text for people."""
+    """A window as stored in result files: ISO 8601 bounds (None for the whole replay) and a readable description."""
 
     start: str | None
     end: str | None
@@ -29,12 +29,12 @@ class WindowData(TypedDict):
 
 
 def get_market_zone(trace: Trace, policy: policy_pb.Policy) -> ZoneInfo:
-    """Return the time zone of a replay's market: that of the policy, else that of the trace, else UTC."""
+    """Return the market's time zone for a replay: the policy's if set, otherwise the trace's, otherwise UTC."""
     return ZoneInfo(policy.time_zone or get_zone_name(trace.metadata) or "UTC")
 
 
 def find_default_window(trace: Trace) -> Window:
-    """Return the time from the first request to the last, or to the last requested pickup if that is later.
+    """Return the window from the first request to the last request or the last due pickup, whichever is later.
 
     Raises:
         TraceError: The trace has no requests.
@@ -44,15 +44,15 @@ def find_default_window(trace: Trace) -> Window:
 
 
 def parse_window(text: str | None, trace: Trace, policy: policy_pb.Policy) -> Window | None:
-    """Return the window that a user has set, or None without a text.
+    """Parse a user-specified window, or return None if ``text`` is None.
 
     Args:
-        text: "START..END" in ISO 8601. An end that is left out is that of the default window.
+        text: "START..END" in ISO 8601. An omitted bound is taken from the default window.
         trace: The trace to replay.
-        policy: The baseline. A time without an offset is in the zone of its market.
+        policy: The baseline policy. Times without a UTC offset are interpreted in its market's time zone.
 
     Raises:
-        ExperimentError: The text is invalid, or the window has no request.
+        ExperimentError: ``text`` is invalid, or the window does not contain any requests.
         TraceError: The trace has no requests.
     """
     if text is None:
@@ -91,7 +91,7 @@ def _parse_time_us(text: str, zone: ZoneInfo) -> int:
 
 
 def serialise_window(window: Window, zone: ZoneInfo) -> WindowData:
-    """Return a window for JSON and reports, in the market's zone."""
+    """Serialise a window for JSON output and reports, using the market's time zone."""
     if window == WHOLE_LOG:
         return {"start": None, "end": None, "text": "the whole replay, from the first shift to the last"}
 

@@ -34,20 +34,20 @@ from load_tests.simulation.replay.scenario import Scenario
 
 # These values are guesses.
 DECIDE_EVERY_US = 15 * MINUTE_US
-# The usual demand at a moment is averaged over this long before and after it.
+# Baseline demand is averaged over this period on either side of the current time.
 DEMAND_HORIZON_US = HOUR_US
 # Exponential decay: each new job or request multiplies the weight of the earlier ones by this factor.
 MEMORY_DECAY = 0.99
-# Expected pay starts from the policy's tariff, with the weight of this many observed jobs.
+# The prior for expected pay is the policy's tariff, weighted as this many observed jobs.
 PRIOR_JOBS = 5
 # The assumed time to the pickup for these prior jobs.
 PRIOR_PICKUP_S = 300
 
 
 class Outlook:
-    """What couriers know of the market: the usual demand by time, the share of it that orders, and what jobs pay.
+    """The couriers' view of the market: baseline demand over time, the share of clients who order, and pay per job.
 
-    Money is in minor units.
+    Amounts are in minor units.
     """
 
     def __init__(self, scenario: Scenario) -> None:
@@ -58,7 +58,7 @@ class Outlook:
         self.baseline = baseline
         self._at_us = requests.at_us
 
-        # The pay of a job already has the top-ups that are settled by job.
+        # A job's pay already includes any top-ups that are settled per job.
         later_floors = (floor for floor in policy.floors if floor.settled != floors.JOB)
         terms = floors.list_terms_between(
             later_floors, requests.at_us[0], requests.at_us[-1], get_policy_time_zone(policy)
@@ -70,7 +70,7 @@ class Outlook:
         self._begins_us = sorted(roster.online_us)
         self._ends_us = sorted(roster.offline_us)
         pays = [baseline.amount(PAY, row) for row in range(len(requests))]
-        # Prefix sums of the usual pay, in the order of the requests.
+        # Prefix sums of baseline pay, in request order.
         self._pay_until = list(accumulate(pays, initial=0.0))
 
         rates = {tariff.kind: to_rates(tariff, policy.currency_code) for tariff in policy.pays}
@@ -80,19 +80,19 @@ class Outlook:
             jobs.append((baseline_pay, tariff_pay, seconds + PRIOR_PICKUP_S, metres))
         baseline_pay, pay, engaged_s, metres = np.mean(jobs, axis=0)
 
-        # Sums over recent jobs: usual pay, pay, engaged seconds, and what they add to the top-ups for engaged time.
+        # Decayed sums over recent jobs: baseline pay, actual pay, engaged seconds and engaged-time top-ups.
         self._jobs = PRIOR_JOBS * np.array([baseline_pay, pay, engaged_s, self._compute_top_up(pay, engaged_s, metres)])
-        # Sums over each courier's jobs: pay, engaged seconds, metres.
+        # Per-courier totals of pay, engaged seconds and metres.
         self._work: dict[str, Floats] = {}
-        # Counts of recent requests: all, and those that were ordered.
+        # Decayed counts of recent requests: the total, and those that became orders.
         self._requests = np.full(2, float(PRIOR_JOBS))
 
     def add_request(self, is_ordered: bool) -> None:
-        """Learn whether a client has ordered."""
+        """Update the order rate with a client's decision."""
         self._requests = MEMORY_DECAY * self._requests + (1, int(is_ordered))
 
     def add_job(self, row: int, job: job_pb.Job) -> None:
-        """Learn from a completed job."""
+        """Update the pay estimates with a completed job."""
         engaged_s = (timestamp_us(job.end_time) - timestamp_us(job.assign_time)) / SECOND
         pay = job.money.pay_minor_units
         before = self._work.get(job.courier_id, np.zeros(3))
@@ -107,16 +107,16 @@ class Outlook:
         return max([0.0, *shortfalls])
 
     def estimate_hourly_pay(self, courier_count: int, now: int) -> tuple[float, float, float]:
-        """Estimate what a courier earns in an hour online.
+        """Estimate a courier's earnings per hour online.
 
-        Couriers share the pay of the orders around this time, but none is engaged for more than the whole hour.
+        The pay for orders around this time is split among the couriers, capped at what a fully engaged courier earns.
 
         Args:
-            courier_count: The number of couriers at work, including the one who decides.
+            courier_count: The number of working couriers, including the one who is deciding.
             now: The market time in microseconds.
 
         Returns:
-            The usual pay with the recorded fleet, the expected pay with ``courier_count`` couriers, and the expected
+            The baseline pay with the recorded fleet, the expected pay with ``courier_count`` couriers, and the expected
             top-up from pay floors.
         """
         baseline_pay, pay, engaged_s, top_up = self._jobs.tolist()
@@ -138,22 +138,22 @@ class Outlook:
 
 
 class ShiftHost(Protocol):
-    """The part of a replay that shifts need."""
+    """The subset of the replay's interface that ``WorkingHours`` depends on."""
 
     market: Market
     scenario: Scenario
     probability: Callable[[Choice], float]
 
     def schedule(self, at_us: int, priority: Priority, action: Action) -> None:
-        """Call the action at this time."""
+        """Schedule ``action`` to run at ``at_us``."""
         ...
 
     def begin_shift(self, courier: SimulatedCourier, row: int, now: int) -> None:
-        """Bring the courier online for a shift of the roster."""
+        """Bring the courier online for the shift in the given roster row."""
         ...
 
     def end_shift(self, courier: SimulatedCourier, now: int) -> None:
-        """Let the courier go offline after the present jobs, if the end of their shift has come."""
+        """If the courier's shift is over, take them offline once they have finished their current jobs."""
         ...
 
 
@@ -162,7 +162,7 @@ class _Shift:
     """A courier's shift.
 
     Attributes:
-        wage_rank: The rank of the reservation wage, from 0 to 1.
+        wage_rank: The quantile of the courier's reservation wage, from 0 to 1.
         earned: The pay so far, in minor units.
         foreseen: The pay that the outlook predicted for the ``hours`` so far, in minor units.
     """
@@ -177,7 +177,7 @@ class _Shift:
 
 
 class WorkingHours:
-    """Asks couriers whether they work, and begins and ends their shifts."""
+    """Starts and ends shifts according to each courier's decision whether to work."""
 
     def __init__(self, replay: ShiftHost, outlook: Outlook) -> None:
         self._replay = replay
@@ -188,7 +188,7 @@ class WorkingHours:
         self._working: dict[str, _Shift] = {}
 
     def begin(self, couriers: dict[str, SimulatedCourier]) -> None:
-        """Schedule all shifts. With a model of supply, add the reserve to ``couriers``."""
+        """Schedule all shifts. If there is a supply model, also add reserve couriers to ``couriers``."""
         roster = self._roster
         shifts = []
         for is_reserve in (False, True):
@@ -202,7 +202,7 @@ class WorkingHours:
                 shifts.append(_Shift(courier=courier, row=row, is_reserve=is_reserve, wage_rank=wage_rank))
 
         if self._model:
-            # Of couriers who decide at the same time, those with the lowest reservation wages come first.
+            # When couriers decide at the same time, those with the lowest reservation wages go first.
             shifts.sort(key=lambda shift: int(shift.is_reserve) + shift.wage_rank)
 
         for shift in shifts:
@@ -210,7 +210,7 @@ class WorkingHours:
             self._replay.schedule(roster.offline_us[shift.row], Priority.OFFLINE, partial(self._end, shift))
 
     def add_job(self, row: int, job: job_pb.Job) -> None:
-        """Learn from a completed job."""
+        """Update the outlook and the courier's shift earnings with a completed job."""
         self._outlook.add_job(row, job)
         if job.courier_id in self._working:
             self._working[job.courier_id].earned += job.money.pay_minor_units
@@ -220,7 +220,7 @@ class WorkingHours:
         courier = shift.courier
         end_us = self._roster.offline_us[shift.row]
         if not courier.on_shift and now > self._roster.demand_ends_us.get(shift.row, end_us):
-            self._end(shift, now)  # Nobody begins a drawn shift after the last request.
+            self._end(shift, now)  # Nobody starts a sampled shift after the last request.
             return
 
         is_working = self._working.get(courier.courier_id) is shift
@@ -243,7 +243,7 @@ class WorkingHours:
             model=self._model,
             time_s=now / SECOND,
             completed_jobs=courier.completed_jobs,
-            # The built-in model ignores utilisation, so skip the scan of the fleet.
+            # The built-in model ignores utilisation, so avoid scanning the fleet for it.
             fleet_utilisation=self._compute_utilisation() if replay.scenario.plugins.behaviour else 0.0,
         )
 
@@ -252,7 +252,7 @@ class WorkingHours:
             if is_working:
                 courier.shift_end_us = now
                 self._end(shift, now)
-        # A courier who has logged off finishes the present jobs before coming back.
+        # A courier who has logged off finishes their current jobs before coming back.
         elif is_working or not courier.on_shift or now == self._roster.online_us[shift.row]:
             if not is_working:
                 self._working[courier.courier_id] = shift
@@ -268,7 +268,7 @@ class WorkingHours:
         return 1 - queries.free_couriers(market).size / max(queries.online_couriers(market).size, 1)
 
     def _compute_earnings_ratio(self, shift: _Shift, predicted: float) -> float:
-        """Return the ratio of the shift's actual to its predicted earnings, pulled towards 1 by ``trust_hours``."""
+        """Return the ratio of actual to predicted earnings for the shift, shrunk towards 1 by ``trust_hours``."""
         prior_pay = predicted * (self._model or Supply()).trust_hours
         if not prior_pay:
             return 1.0

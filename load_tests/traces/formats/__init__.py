@@ -33,7 +33,7 @@ FORMATS: tuple[Format, ...] = (
 )
 
 
-# The time zone of each format's city, by the name of the format.
+# The time zone of each city-specific format, keyed by format name.
 CITY_ZONES = {
     HIGH_VOLUME.name: NEW_YORK,
     FOR_HIRE.name: NEW_YORK,
@@ -44,5 +44,5 @@ CITY_ZONES = {
 
 
 def get_zone_name(metadata: TraceMetadata) -> str:
-    """Return the name of a trace's time zone; empty if neither its files nor its format name one."""
+    """Return the name of a trace's time zone, or an empty string if neither its files nor its format specify one."""
     return metadata.time_zone or CITY_ZONES.get(metadata.format, "")

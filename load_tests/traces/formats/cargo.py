@@ -13,7 +13,7 @@ from services.runtime.progress import ProgressCallback
 
 
 class CargoFormat(Format):
-    """A file NAME.instance, with the road network in the same folder."""
+    """A NAME.instance file, with its road network in the same directory."""
 
     name = "cargo"
     title = "an instance of the Cargo ridesharing benchmark"
@@ -22,11 +22,11 @@ request_time: EARLY, in seconds from 2016-01-01T00:00Z. Pickup and drop-off: the
 road network. persons: Q. Shifts: each vehicle from its EARLY to the latest arrival of any customer."""
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the path appears to be in this format."""
         return path.suffix == ".instance"
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - small file
-        """Open the trace. Raises TraceError."""
+        """Open the trace. Raise TraceError if it is unreadable or invalid."""
         instance = read_instance(path)
 
         source = "Cargo benchmark (Pan, Li and Hu, PVLDB 2019)"

@@ -39,7 +39,7 @@ from services.runtime.progress import ProgressCallback, ignore_progress
 
 CHICAGO = "America/Chicago"
 QUARTER_US = 900 * SECOND
-# Radius of a census tract. The exact position in it is not published.
+# The approximate radius of a census tract. Exact positions within a tract are not published.
 SPREAD_M = 400.0
 START = "trip_start_timestamp"
 REQUIRED_COLUMNS = (
@@ -51,7 +51,7 @@ REQUIRED_COLUMNS = (
     "dropoff_centroid_longitude",
 )
 OPTIONAL_COLUMNS = ("trip_id", "trip_miles", "fare", "tip")
-# Other names of the same columns, in exports by BigQuery.
+# Alternative column names used in BigQuery exports.
 COLUMN_ALIASES = {
     "pickup_latitude": "pickup_centroid_latitude",
     "pickup_longitude": "pickup_centroid_longitude",
@@ -75,17 +75,17 @@ Pickup and drop-off: random points up to 400 m from the centroids. recorded_dist
 Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."""
 
     def read_column_names(self, path: Path) -> set[str]:
-        """Return the column names in lower case; empty for files that are not tables."""
+        """Return the column names in lower case, or an empty set if the file is not a CSV file."""
         if not is_csv(path):
             return set()
         return {COLUMN_ALIASES.get(name, name) for name in read_csv_names(path)}
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the path appears to be in this format."""
         return set(REQUIRED_COLUMNS) <= self.read_column_names(path)
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:
-        """Open the trace. Raises TraceError."""
+        """Open the trace. Raise TraceError if it is unreadable or invalid."""
         tally = Tally()
         source = "City of Chicago, Transportation Network Providers - Trips, or Taxi Trips"
         metadata = TraceMetadata(name=path.stem, format=self.name, source=source, waits_recorded=False)
@@ -172,7 +172,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
 def _find_invalid_rows(
     start: LocalTimes, duration_s: Floats, centroids: Floats, metres: Floats
 ) -> Iterator[tuple[str, Any]]:
-    """Yield each reason why rows are invalid, with a mask of these rows."""
+    """Yield a (reason, mask of invalid rows) pair for each validation rule."""
     yield NO_SUCH_DAY, start.no_such_day
     yield "the time is missing or unreadable", start.first == MISSING_US
 
@@ -189,7 +189,7 @@ def _find_invalid_rows(
 
 
 def _draw_offsets(rng: np.random.Generator, centroids: Floats) -> Floats:
-    """Draw random offsets in degrees, uniform in a disc around each centroid; shape (n, 4)."""
+    """Draw offsets in degrees, uniformly distributed over a disc around each centroid. The shape is (n, 4)."""
     offsets = np.empty_like(centroids)
     for column in (0, 2):
         distance = SPREAD_M / METRES_PER_DEGREE * np.sqrt(rng.uniform(0, 1, len(centroids)))

@@ -24,7 +24,7 @@ from load_tests.traces.schema import STOPS, Tally
 from load_tests.traces.source import Format, Plane, ReadOptions, TraceMetadata, TraceSource
 from services.runtime.progress import ProgressCallback
 
-# The state of a stop after each step that ends it.
+# The final stop state for each progress step that ends a stop.
 _STOP_STATES = {
     courier_pb.PROGRESS_STEP_COMPLETED: job_pb.STOP_STATE_SERVED,
     courier_pb.PROGRESS_STEP_FAILED: job_pb.STOP_STATE_FAILED,
@@ -32,7 +32,7 @@ _STOP_STATES = {
 
 
 class EventLogFormat(Format):
-    """A market's event log in a file."""
+    """A market's exported event log."""
 
     name = "log"
     title = "an event log written by gig log export"
@@ -44,11 +44,11 @@ Each period online is a shift; a shift without an end in the log ends with the l
 and how long the courier had been free. Quotes, ratings, contests and reviews are actions, without their free texts."""
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the path appears to be in this format."""
         return path.is_file() and path.name.endswith((".log", ".log.gz"))
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - no zones
-        """Open the trace. Raises TraceError."""
+        """Open the trace. Raise TraceError if it is unreadable or invalid."""
         log = _LogReader(path, report)
         return TraceSource(
             metadata=log.read_metadata(),
@@ -63,7 +63,7 @@ and how long the courier had been free. Quotes, ratings, contests and reviews ar
 
 @dataclass(slots=True)
 class _LogReader:
-    """The state while reading a log: live jobs, jobs that are ready for the next batch, and couriers."""
+    """Tracks live jobs, jobs that are ready for the next batch, and couriers while a log is being read."""
 
     path: Path
     report: ProgressCallback
@@ -77,7 +77,7 @@ class _LogReader:
     now_us: int = 0
 
     def read_metadata(self) -> TraceMetadata:
-        """Return the metadata, from the first events of the log."""
+        """Read the metadata from the log's first events."""
         market_id = ""
         policy = policy_pb.Policy()
         for event in self._read_events():
@@ -141,7 +141,7 @@ class _LogReader:
                 try:
                     handlers[name](getattr(event, name))
                 except (LookupError, ValueError, StopIteration) as error:
-                    # For example, an event of a job that was never placed.
+                    # For example, an event for a job that was never placed.
                     reason = f"{type(error).__name__}: {error}"
                     raise TraceError(
                         f"{self.path}: event {event.sequence} contradicts earlier events ({reason})"
@@ -188,7 +188,7 @@ class _LogReader:
         self.tally.rows += 1
 
     def _on_job_queued(self, body: events_pb.JobQueued) -> None:
-        """Reopen an expired job that is queued again. If its row is already written, the job gets a second row."""
+        """Reopen an expired job that has been requeued. If its row was already written, the job gets a second row."""
         if not body.HasField("job"):
             return
 
@@ -270,5 +270,5 @@ class _LogReader:
         return build_jobs_table(jobs)
 
     def stops(self) -> pa.Table:
-        """Return the stops of all jobs so far between pickup and drop-off."""
+        """Return the intermediate stops of all jobs read so far."""
         return pa.concat_tables([STOPS.empty_table(), *self.stop_tables])

@@ -38,7 +38,7 @@ GOODS_NAMES = {goods: name for name, goods in GOODS.items()}
 
 
 def build_jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
-    """Return a row for each job. Each job's ``end_reason`` must hold its final state."""
+    """Build a requests table with one row per job. Each job's ``end_reason`` must be set to its final state."""
     is_completed = [job.end_reason == "completed" for job in jobs]
     pickups = [job.stops[0] for job in jobs]
     dropoffs = [_get_ordered_dropoff(job) for job in jobs]
@@ -79,13 +79,13 @@ def build_jobs_table(jobs: Sequence[job_pb.Job]) -> pa.Table:
 def _get_demand_columns(job: job_pb.Job) -> dict[str, Any]:
     """Return the columns that quotes and requests share.
 
-    Raises LookupError for a job without stops, or of an unknown kind.
+    Raises LookupError if the job has no stops or an unknown kind.
     """
     pickup = job.stops[0]
     dropoff = _get_ordered_dropoff(job)
     return {
         "kind": JOB_KINDS[job.kind],
-        "persons": sum(getattr(pickup.loaded, name) for name in PASSENGER_FIELDS),  # traces have one such column
+        "persons": sum(getattr(pickup.loaded, name) for name in PASSENGER_FIELDS),  # Traces store only the total.
         "pickup_latitude": pickup.place.position.latitude,
         "pickup_longitude": pickup.place.position.longitude,
         "dropoff_latitude": dropoff.place.position.latitude,
@@ -94,12 +94,12 @@ def _get_demand_columns(job: job_pb.Job) -> dict[str, Any]:
 
 
 def _get_ordered_dropoff(job: job_pb.Job) -> job_pb.JobStop:
-    """Return the drop-off of the order, and not a second attempt or a return."""
+    """Return the drop-off from the original order, rather than a second attempt or a return."""
     return next((stop for stop in job.stops if stop.purpose == job_pb.STOP_PURPOSE_DROPOFF), job.stops[-1])
 
 
 def _get_times_us(records: Sequence[Any], name: str) -> list[int | None]:
-    """Return a time of each message in microseconds, or None where it is absent."""
+    """Return each message's timestamp field ``name`` in microseconds, or None where it is unset."""
     return [timestamp_us(getattr(record, name)) if record.HasField(name) else None for record in records]
 
 
@@ -113,26 +113,26 @@ def _keep_where(mask: Sequence[bool], values: Sequence[Any]) -> list[Any]:
 
 @dataclass(slots=True)
 class Topics:
-    """Identifies what a review is about, so that a recorded review can be matched with the same one in a replay.
+    """Identifies what a review is about, so that a recorded review can be matched to its counterpart in a replay.
 
     Attributes:
-        couriers: The ids of all couriers so far.
-        last_rated: By person, the job of the last rating that they received.
+        couriers: The IDs of all couriers seen so far.
+        last_rated: The job for which each person was most recently rated.
     """
 
     couriers: set[str] = field(default_factory=set)
     last_rated: dict[str, str] = field(default_factory=dict)
 
     def get_role(self, person_id: str) -> Role:
-        """Return the role of a person."""
+        """Return a person's role: courier or client."""
         return "courier" if person_id in self.couriers else "client"
 
     def identify(self, review: transparency_pb.Review) -> dict[str, Any]:
-        """Return the fields of an Opinion that identify a review that has just been opened."""
+        """Return the ``Opinion`` fields that identify a newly opened review."""
         about = review.job_id or review.subject_id
         if review.kind == transparency_pb.REVIEW_KIND_STANDING and not review.decided_by_ids:
-            # A rule opened this review after a rating. Identify it by the rated job, which may have another courier in
-            # a replay.
+            # A rule opened this review after a rating. Identify it by the rated job, since that job may have a
+            # different courier in a replay.
             about = self.last_rated.get(review.subject_id, about)
 
         return {
@@ -145,14 +145,14 @@ class Topics:
 
 @dataclass(slots=True)
 class LoggedActions:
-    """Collects actions while a log is read.
+    """Collects actions while a log is being read.
 
-    The methods raise ValueError or LookupError for an event that no market writes.
+    Its methods raise ValueError or LookupError for events that a real market could not have written.
     """
 
     topics: Topics = field(default_factory=Topics)
     _actions: list[Action] = field(default_factory=list)
-    # The fields that all opinions of a review share.
+    # The fields shared by all opinions on a review, keyed by review ID.
     _reviews: dict[str, dict[str, Any]] = field(default_factory=dict)
 
     def quote(self, job: job_pb.Job, now_us: int) -> None:
@@ -160,7 +160,7 @@ class LoggedActions:
         self._actions.append(Quote(time=now_us, about=job.job_id, person_id=job.client_id, **_get_demand_columns(job)))
 
     def rate(self, body: events_pb.RatingHidden | events_pb.JobRated, now_us: int) -> None:
-        """Add a rating once, when it is given."""
+        """Add a rating when it is first given, and ignore its later release."""
         rating = body.rating
         if isinstance(body, events_pb.JobRated):
             self.topics.last_rated[rating.rated_id] = rating.job_id
@@ -180,7 +180,7 @@ class LoggedActions:
         )
 
     def open_review(self, review: transparency_pb.Review, now_us: int) -> None:
-        """Add a contest or an operator's request. Other reviews are opened by rules, which a replay also runs."""
+        """Add a contest or an operator's review request. Rules open all other reviews, and do so in a replay too."""
         topic = self.topics.identify(review)
         self._reviews[review.review_id] = topic | {"opinions_needed": review.opinions_needed}
 
@@ -211,7 +211,7 @@ class LoggedActions:
         )
 
     def table(self) -> pa.Table:
-        """Return the actions so far."""
+        """Return a table of the actions collected so far."""
         return build_actions_table(self._actions)
 
 
@@ -230,12 +230,12 @@ class _Shift:
 
 @dataclass(slots=True)
 class LoggedCouriers:
-    """Builds the tables of shifts and offers from events. Times are in microseconds."""
+    """Builds the shift and offer tables from events. Times are in microseconds."""
 
     _online: dict[str, _Shift] = field(default_factory=dict)
-    # By courier id: since when the courier has had no job.
+    # When each courier last became free, keyed by courier ID.
     _free_us: dict[str, int] = field(default_factory=dict)
-    # By offer id: an open offer, and the seconds that its courier had waited for it.
+    # Each open offer and how many seconds its courier had waited for it, keyed by offer ID.
     _open_offers: dict[str, tuple[offer_pb.Offer, float]] = field(default_factory=dict)
     _shifts: list[tuple[Any, ...]] = field(default_factory=list)
     _offers: list[tuple[Any, ...]] = field(default_factory=list)
@@ -249,11 +249,11 @@ class LoggedCouriers:
         return build_table_from_rows(OFFERS, self._offers)
 
     def free(self, courier_id: str, now_us: int) -> None:
-        """Record that a courier has no job from now on."""
+        """Record that a courier has become free."""
         self._free_us[courier_id] = now_us
 
     def come_online(self, body: events_pb.CourierOnline, now_us: int) -> None:
-        """Begin a shift."""
+        """Start a shift."""
         self._free_us[body.courier_id] = now_us
         vehicle = VEHICLE_NAMES.get(body.profile.vehicle_type, "car")
         self._online[body.courier_id] = _Shift(
@@ -261,7 +261,7 @@ class LoggedCouriers:
         )
 
     def go_offline(self, courier_id: str, now_us: int) -> None:
-        """End a shift. Shifts without a duration are ignored."""
+        """End a shift. Zero-length shifts are ignored."""
         shift = self._online.pop(courier_id)
         if shift.online_us < now_us:
             row = (courier_id, shift.online_us, now_us, shift.latitude, shift.longitude, shift.vehicle)
@@ -273,7 +273,7 @@ class LoggedCouriers:
             self.go_offline(courier_id, now_us)
 
     def make_offer(self, offer: offer_pb.Offer, now_us: int) -> None:
-        """Open an offer."""
+        """Record a new offer."""
         waited_s = (now_us - self._free_us.get(offer.courier_id, now_us)) / SECOND
         self._open_offers[offer.offer_id] = offer, waited_s
 

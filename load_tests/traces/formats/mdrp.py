@@ -13,7 +13,7 @@ from services.runtime.progress import ProgressCallback
 
 
 class MdrpFormat(Format):
-    """A folder with orders, restaurants and shifts on a plane."""
+    """A directory of orders, restaurants and shifts, with planar coordinates."""
 
     name = "mdrp"
     title = "an instance of Grubhub's Meal Delivery Routing Problem"
@@ -23,11 +23,11 @@ restaurant. Positions are metres on a plane. Shifts: on_time to off_time, from t
 times, service times and the guaranteed pay are those of the instance."""
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the path appears to be in this format."""
         return (path / "orders.txt").is_file() and (path / "restaurants.txt").is_file()
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - small file
-        """Open the trace. Raises TraceError."""
+        """Open the trace. Raise TraceError if it is unreadable or invalid."""
         instance = read_instance(path)
         rules = instance.parameters
         plane = Plane(

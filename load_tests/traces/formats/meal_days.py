@@ -23,7 +23,7 @@ Position = tuple[float, float]
 
 
 class _Order(NamedTuple):
-    """An order. Times in microseconds since the epoch."""
+    """An order. Times are in microseconds since the epoch."""
 
     placed_us: int
     ready_us: int
@@ -33,7 +33,7 @@ class _Order(NamedTuple):
 
 
 class _Shift(NamedTuple):
-    """A row of the schema SHIFTS."""
+    """A row in the SHIFTS schema."""
 
     courier_id: str
     online_us: int
@@ -46,20 +46,20 @@ class _Shift(NamedTuple):
 
 
 class _Folder(Format):
-    """A format whose traces are folders with the ``files`` of orders and of couriers."""
+    """A format in which each trace is a directory containing the order and courier files listed in ``files``."""
 
     name: str
     files: tuple[str, str]
     separator: str
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the path appears to be in this format."""
         return all((path / name).is_file() for name in self.files)
 
     def _read_rows(
         self, folder: Path, order_id_column: str, courier_id_column: str
     ) -> tuple[dict[str, Row], dict[str, Row]]:
-        """Return the rows of orders and of couriers by their ids, which are in the named columns."""
+        """Return the order rows and the courier rows, each keyed by the given ID column."""
         orders, couriers = self.files
         if not self.recognises(folder):
             raise TraceError(f"{folder}: the format {self.name} needs a folder with the files {orders} and {couriers}")
@@ -75,7 +75,7 @@ def _parse_position(row: Row, latitude_column: str, longitude_column: str) -> Po
 
 
 def _build_source(metadata: TraceMetadata, orders: Mapping[str, _Order], shifts: Sequence[_Shift]) -> TraceSource:
-    """Return the trace. Each restaurant is a client."""
+    """Build the trace, treating each restaurant as a client."""
     rows = list(orders.values())
     tally = Tally(rows=len(orders))
     end_us = max((shift.offline_us for shift in shifts if shift.offline_us > shift.online_us), default=0)
@@ -109,15 +109,15 @@ def _build_source(metadata: TraceMetadata, orders: Mapping[str, _Order], shifts:
 # --- Ele.me
 
 ELEME_JUDGE = Judge(circuity=1.4, earth_radius_m=6_367_000.0, round_s=60)
-# The competition's couriers stay online, but a shift needs an end: this long after the last order is ready.
+# The competition's couriers never go offline, but shifts need an end, so use this long after the last order is ready.
 STAY_HOURS = 4
-# The times that a market accepts, in seconds since the epoch: the years 2000 to 2099.
+# The range of times that a market accepts (the years 2000 to 2099), in seconds since the epoch.
 FIRST_SECOND = 946_684_800
 LAST_SECOND = 4_102_444_800
 
 
 class ElemeFormat(_Folder):
-    """A folder with the tab-separated files ``order`` and ``courier``."""
+    """A directory containing the tab-separated files ``order`` and ``courier``."""
 
     name = "eleme"
     title = "a district of Ele.me's dispatch competition of 2020"
@@ -129,7 +129,7 @@ one for each restaurant's position. Shifts: from onlinetime until {STAY_HOURS} h
 courier's speed, and maxload as capacity. Replays follow the rules of the competition's judge."""
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - small file
-        """Open the trace. Raises TraceError."""
+        """Open the trace. Raise TraceError if it is unreadable or invalid."""
         order_rows, courier_rows = self._read_rows(path, "id", "id")
         orders = {name: _parse_eleme_order(row) for name, row in order_rows.items()}
         last_us = max((max(order.placed_us, order.ready_us) for order in orders.values()), default=0)
@@ -179,22 +179,22 @@ def _parse_epoch_us(row: Row, column: str) -> int:
 # --- Rappi
 
 RAPPI_JUDGE = Judge(circuity=1.4, earth_radius_m=6_371_000.0, round_s=60)
-# 2020-01-01T00:00:00Z. The files have no date.
+# 2020-01-01T00:00:00Z. The files contain only times of day.
 RAPPI_DAY_US = 1_577_836_800 * SECOND
-# By the name in the files: the vehicle of the schema, and its speed in km/h.
+# Maps each vehicle name in the files to the schema's vehicle type and its speed in km/h.
 RAPPI_VEHICLES = {
     "walking": ("foot", 5),
     "bicycle": ("bicycle", 15),
     "motorcycle": ("motorcycle", 23),
     "car": ("car", 25),
 }
-# The files cut off shifts at 23:58, but orders are ready until after midnight. So such shifts go on for an hour.
+# The files truncate shifts at 23:58, though some orders are ready after midnight, so such shifts get an extra hour.
 RAPPI_CUT_US = RAPPI_DAY_US + DAY_US - 120 * SECOND
 CLOCK = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9]):([0-5][0-9])")
 
 
 class RappiFormat(_Folder):
-    """A folder with the files ``orders.csv`` and ``couriers.csv``."""
+    """A directory containing the files ``orders.csv`` and ``couriers.csv``."""
 
     name = "rappi"
     title = "a day of Rappi's deliveries in a Colombian city"
@@ -207,7 +207,7 @@ motorcycle or car. A time that is more than 12 h before its placement_time or on
 the files cut off at 23:58 last an hour longer."""
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - small file
-        """Open the trace. Raises TraceError."""
+        """Open the trace. Raise TraceError if it is unreadable or invalid."""
         order_rows, courier_rows = self._read_rows(path, "order_id", "courier_id")
         orders = {name: _parse_rappi_order(row) for name, row in order_rows.items()}
         shifts = [_parse_rappi_shift(name, row) for name, row in courier_rows.items()]
@@ -261,7 +261,7 @@ def _parse_rappi_shift(name: str, row: Row) -> _Shift:
 
 
 def _parse_clock_us(row: Row, column: str, follows_us: int = RAPPI_DAY_US) -> int:
-    """Return a time of day as a market time. It is on the next day if it is over 12 h before ``follows_us``."""
+    """Parse a time of day as market time, rolling over to the next day if it is over 12 h before ``follows_us``."""
     match = CLOCK.fullmatch(row.text(column))
     if match is None:
         excerpt = row.text(column)[:40]

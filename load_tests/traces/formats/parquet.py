@@ -26,13 +26,13 @@ METADATA_FILE = "about.json"
 REQUEST_FILE = "requests.parquet"
 SHIFT_FILE = "shifts.parquet"
 OFFER_FILE = "offers.parquet"
-# Only in traces with stops between pickup and drop-off.
+# Only present in traces that have intermediate stops.
 STOP_FILE = "stops.parquet"
-# Only in traces with recorded quotes, ratings, contests or reviews.
+# Only present in traces that have recorded quotes, ratings, contests or reviews.
 ACTION_FILE = "actions.parquet"
-# The largest coordinate: metres on a plane, or degrees.
+# The maximum absolute value of a coordinate, in degrees or in metres on a plane.
 MAX_COORDINATE = 1e9
-# Columns that a file may lack.
+# Columns that a file may omit.
 OPTIONAL = (
     "pickup_before",
     "dropoff_after",
@@ -48,7 +48,7 @@ OPTIONAL = (
 
 
 class ParquetFormat(Format):
-    """A folder with one table each for requests, shifts and offers."""
+    """A directory with one table each for requests, shifts and offers."""
 
     name = "parquet"
     title = "a trace written by gig trace convert"
@@ -57,11 +57,11 @@ class ParquetFormat(Format):
 {ACTION_FILE}: quotes, ratings, contests and reviews, if there are any. {METADATA_FILE}: their origin."""
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the path appears to be in this format."""
         return (path / REQUEST_FILE).is_file() and (path / METADATA_FILE).is_file()
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - no zones
-        """Open the trace. Raises TraceError."""
+        """Open the trace. Raise TraceError if it is unreadable or invalid."""
         tally = Tally()
         return TraceSource(
             metadata=read_metadata(path / METADATA_FILE),
@@ -75,12 +75,12 @@ class ParquetFormat(Format):
 
 
 def read_metadata(path: Path) -> TraceMetadata:
-    """Read the metadata file of a trace. Raises TraceError."""
+    """Read a trace's metadata file. Raise TraceError if it is unreadable or invalid."""
     try:
         values = json.loads(path.read_text("utf-8-sig"))
         plane = values.pop("plane")
         judge = values.pop("judge", None)
-        ZoneInfo(values.get("time_zone") or "UTC")  # raises a KeyError that names an unknown zone
+        ZoneInfo(values.get("time_zone") or "UTC")  # Raises KeyError for an unknown time zone.
         return TraceMetadata(
             **values,
             plane=Plane(**plane) if plane else None,
@@ -91,7 +91,7 @@ def read_metadata(path: Path) -> TraceMetadata:
 
 
 def write_metadata(metadata: TraceMetadata, path: Path) -> None:
-    """Write the metadata file of a trace."""
+    """Write a trace's metadata file."""
     path.write_text(json.dumps(asdict(metadata), indent=2) + "\n", "utf-8")
 
 
@@ -116,7 +116,7 @@ def _read_batches(path: Path, tally: Tally, report: ProgressCallback) -> Iterato
 
 
 def _find_invalid_rows(table: pa.Table) -> Iterator[tuple[str, Any]]:
-    """Yield each reason why rows are invalid, with a mask of these rows."""
+    """Yield a (reason, mask of invalid rows) pair for each validation rule."""
     required = [field.name for field in REQUESTS if not field.nullable]
     nulls = np.any([table[name].is_null().to_numpy(zero_copy_only=False) for name in required], axis=0)
     yield "a required value is missing", nulls
@@ -145,7 +145,7 @@ def _read_table(path: Path, schema: pa.Schema) -> pa.Table:
 
 
 def _check_schema(path: Path, actual: pa.Schema, expected: pa.Schema) -> None:
-    """Raise TraceError unless a file has the columns of the schema. It may lack those in OPTIONAL."""
+    """Raise TraceError unless a file's columns match the schema. Columns in OPTIONAL may be missing."""
     fields = [field for field in expected if field.name in actual.names or field.name not in OPTIONAL]
     if not actual.equals(pa.schema(fields)):
         raise TraceError(f"{path}: written by another version; convert the trace again")

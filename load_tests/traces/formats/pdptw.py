@@ -23,15 +23,15 @@ from load_tests.traces.schema import REQUESTS, SHIFTS, Tally, build_table, build
 from load_tests.traces.source import CIRCUITY, SPEED_MPS, Format, ReadOptions, TraceMetadata, TraceSource
 from services.runtime.progress import ProgressCallback
 
-# The first lines of each kind of file.
+# Patterns that match the first lines of each file type.
 LI_LIM = re.compile(r"\A\s*\d+[ \t]+\d+[ \t]+\d+\s*\n\s*0([ \t]+[\d.-]+){8}\s*\n")
 SARTORI_BURIOL = re.compile(r"\ANAME:.*\nTYPE: *PDPTW\s", re.DOTALL)
 NODE_COLUMNS = ("id", "x", "y", "demand", "earliest", "latest", "service", "pickup", "delivery")
-# An instance begins at 08:00. All orders are known 30 min earlier, and shifts end an hour after the depot closes.
+# An instance starts at 08:00. All orders are placed 30 min earlier, and shifts end an hour after the depot closes.
 START_MINUTE = 480
 NOTICE_MINUTES = 30
 OVERTIME_MINUTES = 60
-# The plane lies at 1° N, 1° E, at a scale at which one unit takes a minute to drive.
+# The plane's origin is at 1° N, 1° E, and it is scaled so that one unit takes a minute to drive.
 DEGREES_PER_UNIT = 60 * SPEED_MPS / CIRCUITY / METRES_PER_DEGREE
 MAX_UNITS = 2_000
 MAX_VEHICLES = 10_000
@@ -39,7 +39,7 @@ MAX_VEHICLES = 10_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Instance:
-    """The nodes by id, with the depot first, and the fleet. ``positions``: latitude and longitude, by id."""
+    """A parsed instance. ``nodes`` and ``positions`` (latitude, longitude) are indexed by node ID; 0 is the depot."""
 
     source: str
     nodes: list[Row]
@@ -50,7 +50,7 @@ class _Instance:
 
 
 class PdptwFormat(Format):
-    """A text file with a line for the depot, and one for each pickup and each delivery."""
+    """A text file with one line for the depot and one for each pickup or delivery."""
 
     name = "pdptw"
     title = "an instance of Li and Lim, or of Sartori and Buriol"
@@ -61,12 +61,12 @@ from 2018-01-01T08:00Z, and all orders are placed {NOTICE_MINUTES} min before th
 In Sartori and Buriol's cities, couriers have the speed at which the mean leg takes as long as in the file's matrix."""
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the file appears to be in this format."""
         head = _read_text(path, 1024) if path.is_file() else ""
         return bool(LI_LIM.search(head) or SARTORI_BURIOL.search(head))
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - small file
-        """Open the trace. Raises TraceError."""
+        """Open the trace, raising TraceError if it is unreadable or invalid."""
         if not self.recognises(path):
             raise TraceError(f"{path}: does not begin like {self.title}")
 
@@ -132,7 +132,7 @@ def _parse_sartori_buriol(path: Path, lines: list[str]) -> _Instance:
 
 
 def _parse_nodes(path: Path, lines: list[str], indexes: range) -> list[Row]:
-    """Return the nodes in these lines. Raises TraceError unless their ids count from 0."""
+    """Parse the given lines as nodes, raising TraceError unless their IDs are consecutive from 0."""
     nodes: list[Row] = []
     for index in indexes:
         if cells := lines[index].split():
@@ -147,7 +147,7 @@ def _parse_nodes(path: Path, lines: list[str], indexes: range) -> list[Row]:
 
 
 def _fit_speed_mps(path: Path, positions: list[tuple[float, float]], matrix: Sequence[str]) -> float:
-    """Return the speed at which all legs together take as long as the lines of a matrix of minutes say."""
+    """Return the speed at which the total travel time over all legs matches that of ``matrix`` (in minutes)."""
     latitude, longitude = np.array(positions).T
     metres = CIRCUITY * great_circle_m(latitude[:, None], longitude[:, None], latitude, longitude).sum()
 

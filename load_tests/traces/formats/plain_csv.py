@@ -48,7 +48,7 @@ TIMES = ("after", "before", "recorded_end_time")
 
 
 def _read_stops(path: Path, layout: Layout, tally: Tally) -> pa.Table:
-    """Read the stops file, if there is one. Raise TraceError that names the first invalid row."""
+    """Read the stops file, if there is one. Raise TraceError at the first invalid row."""
     if not path.exists():
         return STOPS.empty_table()
 
@@ -64,7 +64,7 @@ def _read_stops(path: Path, layout: Layout, tally: Tally) -> pa.Table:
 
 
 def _parse_stops(path: Path, table: pa.Table, first_row: int, layout: Layout) -> pa.Table:
-    """Return the stops of a batch, which begins after row ``first_row``."""
+    """Parse a batch of stops. ``first_row`` is the number of rows in earlier batches."""
 
     def refuse(problem: str, invalid: Bools) -> None:
         if invalid.any():
@@ -124,7 +124,7 @@ VEHICLE_ALIASES = {
 
 
 class PlainCsvFormat(Format):
-    """A CSV file of requests, optionally with a second one of shifts."""
+    """A CSV file of requests, with optional companion files for shifts and stops."""
 
     name = "csv"
     title = "a CSV with the columns of the schema"
@@ -144,15 +144,15 @@ of columns, local times or another currency, add a file NAME.layout.toml with ti
 and the tables columns and shift_columns."""
 
     def read_column_names(self, path: Path) -> set[str]:
-        """Return the column names in lower case; empty for files that are not tables."""
+        """Return the lower-case column names, or an empty set if the file is not a CSV file."""
         return set(read_csv_names(path)) if is_csv(path) else set()
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the file appears to be in this format."""
         return set(REQUIRED_COLUMNS) <= self.read_column_names(path) or (is_csv(path) and layout_path(path).exists())
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - no zones
-        """Open the trace. Raises TraceError."""
+        """Open the trace, raising TraceError if it is unreadable or invalid."""
         tally = Tally()
         layout = read_layout(path)
         has_shifts = _shifts_path(path).exists()
@@ -202,7 +202,7 @@ and the tables columns and shift_columns."""
 
         keep = find_valid_rows(request_us.size, _find_invalid_rows(request_us, places, kinds, table), tally)
         if "request_id" in table.column_names:
-            # The generated id of one row may be the recorded id of another.
+            # Fill in missing IDs first, because a generated ID can collide with another row's recorded ID.
             generated_ids = pa.array([f"row-{first_row + row + 1}" for row in range(request_us.size)])
             ids = pc.coalesce(table["request_id"], generated_ids)
             table = table.set_column(table.column_names.index("request_id"), "request_id", ids)
@@ -262,7 +262,7 @@ def _convert(column: pa.ChunkedArray, field: pa.Field, layout: Layout, tally: Ta
 def _find_invalid_rows(
     request_us: Ints, places: Floats, kinds: pa.ChunkedArray | None, table: pa.Table
 ) -> Iterator[tuple[str, Any]]:
-    """Yield each reason why rows are invalid, with a mask of these rows."""
+    """Yield a (reason, mask of invalid rows) pair for each validation check."""
     latitude = places[:, [0, 2]]
     longitude = places[:, [1, 3]]
     yield "request_time is not an ISO 8601 time with a time zone", request_us == MISSING_US
@@ -281,7 +281,7 @@ def _shifts_path(path: Path) -> Path:
 
 
 def _read_shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
-    """Read the shifts file next to the requests, if any. Raises TraceError that names the first invalid row."""
+    """Read the shifts file next to the requests file, if there is one. Raise TraceError at the first invalid row."""
     shifts_path = _shifts_path(path)
     if not shifts_path.exists():
         return build_table(SHIFTS, {})
@@ -334,7 +334,7 @@ def _read_shifts(path: Path, layout: Layout, tally: Tally) -> pa.Table:
 
 
 def _parse_vehicle(text: str | None, tally: Tally) -> str:
-    """Return one of VEHICLES. Other names are mapped to the nearest one and noted."""
+    """Map a vehicle name or alias to one of VEHICLES, defaulting to "car". Substitutions are noted in ``tally``."""
     if text is None:
         return "car"
 

@@ -53,7 +53,7 @@ from load_tests.traces.zones import MAX_ZONE_ID, UNKNOWN_ZONE, ZonePoints
 from services.runtime.progress import ProgressCallback, ignore_progress
 
 NEW_YORK = "America/New_York"
-# If a request time is up to this long after the pickup, the ride is a reservation and that time is the reserved time.
+# A request time up to this long after the pickup marks a reservation, and is really the reserved pickup time.
 MAX_RESERVED_DELAY_US = 3600 * SECOND
 # A reservation is assumed to be requested this long before the driver's arrival.
 RESERVED_LEAD_US = 900 * SECOND
@@ -82,13 +82,13 @@ PUlocationID and DOlocationID, which many rows lack. High-volume records without
 Records of 2015 and 2016 have no drop-offs and cannot be used."""
 # Latitude and longitude of New York.
 CENTRE = (40.7, -74.0)
-# How far from there a position may be. Meters without a signal wrote 0.
+# The maximum distance from the centre for a valid position. Taximeters without a GPS signal recorded 0.
 MAX_OFFSET_DEGREES = 3.0
 
 
 @dataclass(frozen=True, slots=True)
 class TlcFormat(Format):
-    """One kind of trip records. ``generations``: the sets of column names that it has had, the newest first."""
+    """One type of TLC trip record. ``generations`` lists the column layouts that it has used, newest first."""
 
     name: str
     title: str
@@ -97,22 +97,22 @@ class TlcFormat(Format):
 
     @property
     def required_columns(self) -> tuple[str, ...]:
-        """The required columns."""
+        """The columns that the newest layout requires."""
         return tuple(self.generations[0].required_columns)
 
     def read_column_names(self, path: Path) -> set[str]:
-        """Return the column names in lower case; empty for files that are not tables."""
+        """Return the lower-case column names, or an empty set if the file is neither CSV nor Parquet."""
         return _read_column_names(path)
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path looks like this format."""
+        """Return whether the file appears to be in this format."""
         names = _read_column_names(path)
         if self is FOR_HIRE and names >= PICKUPS_ONLY:
             return True
         return any(_compute_column_share(columns, names) == 1 for columns in self.generations)
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:
-        """Open the trace. Raises TraceError."""
+        """Open the trace, raising TraceError if it is unreadable or invalid."""
         names = _read_column_names(path)
         if names >= PICKUPS_ONLY:
             raise TraceError(f"{path}: for-hire records of 2015 and 2016 have no drop-offs; use a month from 2017 on")
@@ -137,7 +137,7 @@ class TlcFormat(Format):
 
 @dataclass(frozen=True, slots=True)
 class _Reader:
-    """Reads files with one set of column names. ``zones``: None if the records have coordinates."""
+    """A reader for one column layout. ``zones`` is None if the records have coordinates instead of zones."""
 
     name: str
     columns: ColumnNames
@@ -230,7 +230,7 @@ class _Reader:
         return build_table(REQUESTS, columns)
 
     def _find_missing_places(self, table: pa.Table) -> tuple[str, Bools]:
-        """Return why rows have no pickup or no drop-off, and a mask of these rows."""
+        """Return the drop reason and row mask for trips without a usable pickup or drop-off location."""
         if self.zones is None:
             offsets = np.abs(self._parse_coordinates(table) - np.tile(CENTRE, 2))
             return "a position is missing or far from New York", ~(offsets <= MAX_OFFSET_DEGREES).all(axis=1)
@@ -239,7 +239,7 @@ class _Reader:
         return "a zone is unknown", (start == UNKNOWN_ZONE) | (end == UNKNOWN_ZONE)
 
     def _locate_trips(self, table: pa.Table, keep: Bools, rng: np.random.Generator) -> Floats:
-        """Return the positions of pickup and drop-off, shape (n, 4); NaN in rows that are not kept."""
+        """Return the pickup and drop-off coordinates, shape (n, 4), with NaN for dropped rows."""
         if self.zones is None:
             return np.where(keep[:, None], self._parse_coordinates(table), np.nan)
 
@@ -256,7 +256,7 @@ class _Reader:
 
 
 def _compute_column_share(columns: ColumnNames, names: set[str]) -> float:
-    """Return the share of the required columns that are among a file's names."""
+    """Return the fraction of the required columns that are present in ``names``."""
     return sum(name.lower() in names for name in columns.required_columns) / len(columns.required_columns)
 
 
@@ -269,7 +269,7 @@ def _read_column_names(path: Path) -> set[str]:
 def _read_tables(
     path: Path, names: ColumnNames, columns: Sequence[str], tally: Tally, report: ProgressCallback
 ) -> Iterator[pa.Table]:
-    """Yield the columns in ``columns`` that a Parquet or CSV file has."""
+    """Yield batches from a Parquet or CSV file, restricted to ``columns``. Missing columns are skipped."""
     if not is_csv(path):
         yield from read_parquet_batches(path, columns, report, names.time_columns)
         return
@@ -281,12 +281,12 @@ def _read_tables(
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Times:
-    """Times of trips as UTC microseconds, shape (n,); MISSING_US if there is none.
+    """Trip times in UTC microseconds, shape (n,). Missing times are MISSING_US.
 
     Attributes:
-        reserved: Which rides are reservations.
-        resolved: Which rides have a time in the hour that repeats when daylight saving time ends.
-        no_such_day: Which rides have a date that does not exist.
+        reserved: A mask of the rides that are reservations.
+        resolved: A mask of the rides with a time in the hour that repeats when daylight saving time ends.
+        no_such_day: A mask of the rides with a non-existent date.
     """
 
     request: Ints
@@ -337,7 +337,7 @@ class _Times:
 def _find_invalid_rows(
     times: _Times, without_place: tuple[str, Bools], is_reversal: Bools
 ) -> Iterator[tuple[str, Any]]:
-    """Yield each reason why rows are invalid, with a mask of these rows."""
+    """Yield a (reason, mask of invalid rows) pair for each validation check."""
     missing = (times.request == MISSING_US) | (times.pickup == MISSING_US) | (times.dropoff == MISSING_US)
     yield NO_SUCH_DAY, times.no_such_day
     yield "a time is missing", missing

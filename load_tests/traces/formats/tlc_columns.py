@@ -21,10 +21,10 @@ ZONES = ("PULocationID", "DOLocationID")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ColumnNames:
-    """The names of the source's columns; empty if it has no such column.
+    """The column names in one version of the records. An empty string means that there is no such column.
 
     Attributes:
-        places: The zone, or latitude and longitude, of the pickup and then of the drop-off.
+        places: The location columns (a zone, or latitude and longitude) for the pickup, then for the drop-off.
     """
 
     request: str
@@ -40,28 +40,28 @@ class ColumnNames:
 
     @property
     def has_zones(self) -> bool:
-        """Whether places are zones, not coordinates."""
+        """Whether locations are given as zones rather than coordinates."""
         return len(self.places) == len(ZONES)
 
     @property
     def required_columns(self) -> list[str]:
-        """The required columns."""
+        """The time and location columns that a file must have."""
         return [*dict.fromkeys((self.request, self.pickup, self.dropoff)), *self.places]
 
     @property
     def all_columns(self) -> list[str]:
-        """Every column that is read."""
+        """The required columns, followed by the optional ones."""
         optional = (self.arrive, self.miles, self.fare, self.pay, self.tip, self.persons)
         return [*self.required_columns, *(name for name in optional if name)]
 
     @property
     def time_columns(self) -> set[str]:
-        """The columns of times."""
+        """The timestamp columns."""
         return {self.request, self.pickup, self.dropoff, self.arrive}
 
     @property
     def reversal_columns(self) -> list[str]:
-        """The columns that identify a trip whose fare is reversed, then the fare itself."""
+        """The columns used to detect fare reversals: those that identify a trip, followed by the fare."""
         return [self.pickup, self.dropoff, *self.places, self.fare]
 
 
@@ -89,9 +89,9 @@ HIGH_VOLUME_COLUMNS = ColumnNames(
     tip="tips",
 )
 FOR_HIRE_COLUMNS = replace(HIGH_VOLUME_COLUMNS, request="pickup_datetime", arrive="")
-# For-hire records of 2015 and 2016, which have no drop-offs.
+# The columns of the 2015 and 2016 for-hire records, which have no drop-offs.
 PICKUPS_ONLY = {"dispatching_base_num", "pickup_date", "locationid"}
-# Newest first: the layouts since July 2016, since 2015, since 2010, and of 2009. Last: the names in BigQuery.
+# The layouts introduced in July 2016, 2015, 2010 and 2009, followed by BigQuery's column names.
 YELLOW_COLUMNS = (
     _build_taxi_columns("tpep_", ZONES),
     _build_taxi_columns("tpep_", PLACES),
@@ -101,7 +101,7 @@ YELLOW_COLUMNS = (
     ),
     _build_taxi_columns("", ("pickup_location_id", "dropoff_location_id")),
 )
-# Since July 2016, and from 2013.
+# The layouts introduced in July 2016 and 2013.
 GREEN_COLUMNS = (_build_taxi_columns("lpep_", ZONES), _build_taxi_columns("lpep_", PLACES))
 
 
@@ -110,7 +110,7 @@ GREEN_COLUMNS = (_build_taxi_columns("lpep_", ZONES), _build_taxi_columns("lpep_
 
 @dataclass(frozen=True, slots=True)
 class Reversals:
-    """The trips whose fare a second row cancels with the negative amount. ``keys``: their hashes, ascending."""
+    """The trips whose fare is cancelled by a second row with a negative fare. ``keys`` are their sorted hashes."""
 
     keys: Keys
 
@@ -119,8 +119,8 @@ class Reversals:
         """Find reversals in two passes over a file.
 
         Args:
-            tables: Reads the file from its start.
-            names: The columns of these tables: first those that identify a trip, then its fare.
+            tables: A callable that reads the file from the start.
+            names: The columns that identify a trip, followed by the fare column.
         """
         negative = [_compute_keys(table, names, fares < 0) for table, fares in _pair_with_fares(tables(), names)]
         if not any(keys.size for keys in negative):
@@ -130,7 +130,7 @@ class Reversals:
         return cls(np.intersect1d(np.concatenate(positive), np.concatenate(negative)))
 
     def find_rows(self, table: pa.Table, names: Sequence[str]) -> npt.NDArray[np.bool_]:
-        """Return a mask of the rows that reverse another one, shape (n,)."""
+        """Return a mask of the rows that reverse another row's fare, shape (n,)."""
         is_reversal = np.zeros(table.num_rows, bool)
         if self.keys.size:
             for _, fares in _pair_with_fares(iter([table]), names):
@@ -140,7 +140,7 @@ class Reversals:
 
 
 def _pair_with_fares(tables: Iterator[pa.Table], names: Sequence[str]) -> Iterator[tuple[pa.Table, Floats]]:
-    """Yield each table with its signed fares; nothing if the file lacks one of the columns."""
+    """Yield each table with its signed fares, or nothing if any of the columns is missing."""
     for table in tables:
         if not set(names) <= set(table.column_names):
             return
@@ -148,7 +148,7 @@ def _pair_with_fares(tables: Iterator[pa.Table], names: Sequence[str]) -> Iterat
 
 
 def _compute_keys(table: pa.Table, names: Sequence[str], rows: npt.NDArray[np.bool_]) -> Keys:
-    """Return a key for each selected row, made of its trip and the absolute amount of its fare."""
+    """Hash the identifying columns and the absolute fare of each selected row."""
     if not rows.any():
         return np.zeros(0, np.uint64)
 
@@ -163,16 +163,16 @@ def _compute_keys(table: pa.Table, names: Sequence[str], rows: npt.NDArray[np.bo
 
 
 def _mix(keys: Keys) -> Keys:
-    """Spread each bit of a key over all its bits, with the last step of the generator SplitMix64."""
+    """Mix the bits of each key with the SplitMix64 finaliser."""
     for shift, factor in ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1)):
         keys = (keys ^ (keys >> np.uint64(shift))) * np.uint64(factor)
     return keys
 
 
 def _to_bits(column: pa.ChunkedArray) -> Keys:
-    """Return 64 bits for each value. Equal values get equal bits in every batch.
+    """Map each value to 64 bits, consistently across batches.
 
-    Raises pa.ArrowException for types without a text form, such as lists.
+    Raises pa.ArrowException for types that cannot be cast to a string, such as lists.
     """
     if pa.types.is_timestamp(column.type):
         column = column.cast(pa.timestamp("us", column.type.tz), safe=False).cast(pa.int64())

@@ -30,12 +30,12 @@ from services.backoffice.spreadsheets.local_times import convert_to_iso_dates
 
 @dataclass(frozen=True, kw_only=True)
 class Layout:
-    """The columns of one type of file.
+    """The column layout of one type of file.
 
     Attributes:
-        columns: The column names of each field, separated by spaces; the first that the file has is used. Case and
-            punctuation are ignored. Times end with ``_utc`` or ``_local``.
-        required: Regular expressions, each of which must match a field that the file has.
+        columns: The space-separated candidate column names for each field; the first one found in the file is used.
+            Matching ignores case and punctuation. Time fields end in ``_utc`` or ``_local``.
+        required: Regular expressions that must each match at least one field found in the file.
     """
 
     content: Literal["trips", "periods", "payments"]
@@ -45,7 +45,7 @@ class Layout:
 
 
 def _timestamps(**prefixes: str) -> dict[str, str]:
-    """Return the UTC column and the local column of each time, given the prefix of their names."""
+    """Return the UTC and local column names for each time field, given its column prefix."""
     return {
         f"{time}_{clock}": f"{prefix}_timestamp_{clock}"
         for time, prefix in prefixes.items()
@@ -54,7 +54,7 @@ def _timestamps(**prefixes: str) -> dict[str, str]:
 
 
 def _coordinates(**prefixes: str) -> dict[str, str]:
-    """Return the latitude column and the longitude column of each position, given the prefix of their names."""
+    """Return the latitude and longitude column names for each position, given its column prefix."""
     return {
         f"{position}_{axis}": f"{prefix}_{axis} {prefix}_{long_name}"
         for position, prefix in prefixes.items()
@@ -142,14 +142,14 @@ LAYOUTS = (
         required=("time_(utc|local)", "amount", "currency"),
     ),
 )
-# An archive also lists the rides that the worker took as a passenger, in nearly the same columns.
+# Archives also list the rides that the worker took as a passenger, with nearly the same columns.
 _PASSENGER_FILE = re.compile(r"(?<![a-z])rider", re.IGNORECASE)
 _PASSENGER_COLUMNS = ("fareamount", "clientupfrontfarelocal")
 
 
 @dataclass(frozen=True)
 class Header:
-    """A header line that matches a layout. ``indices``: the position of each field's column."""
+    """A header line that matches a layout. ``indices`` maps each field to its column index."""
 
     layout: Layout
     names: list[str]
@@ -157,7 +157,7 @@ class Header:
 
 
 def _match_header(names: list[str]) -> Header | None:
-    """Return the header with the first layout that matches these column names, if any."""
+    """Match the column names against each layout in turn and return the first match, or None."""
     keys = [_normalise(name) for name in names]
     if any(key in keys for key in _PASSENGER_COLUMNS):
         return None
@@ -181,18 +181,18 @@ def _normalise(name: str) -> str:
 
 MAX_ROWS = 1_000_000
 MAX_TITLE_LINES = 10
-# A repeated run of rows is a copy only if it has this many distinct times, because a batch of deliveries can have
-# identical rows too.
+# A repeated run of rows counts as a copy only if it has at least this many distinct times, because batched deliveries
+# can also produce identical rows.
 MIN_TIMES_OF_COPY = 3
 _NULLS = frozenset({"\\N", "NULL", "null", "NaN", "nan", "NA", "N/A", "None"})
 
-# The cells of a row by field. A field is missing if the file has no such column, and empty for null.
+# A row's cells, keyed by field. A field is absent if the file has no such column, and an empty string if it is null.
 Row = dict[str, str]
 
 
 @dataclass(frozen=True)
 class Table:
-    """The rows below one header, as a column of text for each field."""
+    """The rows under one header, stored as a list of strings per field."""
 
     layout: Layout
     columns: dict[str, list[str]]
@@ -205,10 +205,10 @@ class Table:
 
 
 def read_tables(path: Path, tally: Tally) -> Iterator[Table]:
-    """Yield the tables with a known layout from a ZIP file, a folder or a CSV file, ordered by file name.
+    """Yield the tables with a recognised layout from a ZIP file, folder or CSV file, in file name order.
 
     Raises:
-        TraceError: A file is damaged, or the archive exceeds a limit.
+        TraceError: A file is corrupt, or the archive exceeds a limit.
     """
     row_count = 0
     for name, stream in _open_files(path):
@@ -260,7 +260,7 @@ def _build_table(header: Header, rows: list[tuple[str, ...]]) -> Table:
 
 
 def _drop_copied_runs(rows: list[tuple[str, ...]], time_indices: Sequence[int]) -> list[tuple[str, ...]]:
-    """Drop the runs of rows that repeat an earlier run, as when overlapping exports are pasted into one file."""
+    """Drop runs of rows that duplicate an earlier run, which happens when overlapping exports are concatenated."""
     unique_rows: list[tuple[str, ...]] = []
     first_index: dict[tuple[str, ...], int] = {}
     index = 0
@@ -286,23 +286,23 @@ MAX_FILES = 10_000
 MAX_ZIP_DEPTH = 4
 MAX_INNER_ZIP_BYTES = 128 * MB
 MAX_UNPACKED_BYTES = 2048 * MB
-# Real archives unpack to 5 to 20 times their size. Any archive may unpack to FREE_BYTES more than this ratio allows.
+# Real archives expand by a factor of 5 to 20. Every archive is allowed FREE_BYTES on top of this ratio.
 MAX_COMPRESSION_RATIO = 100
 FREE_BYTES = 32 * MB
-# zipfile raises RuntimeError for unsupported features, and ValueError for damaged offsets and names.
+# zipfile raises RuntimeError for unsupported features, and ValueError for corrupt offsets and names.
 _READ_ERRORS = (zipfile.BadZipFile, zlib.error, csv.Error, EOFError, OSError, RuntimeError, ValueError, OverflowError)
 
 
 @dataclass(slots=True)
 class _Budget:
-    """What may still be unpacked from a ZIP file, including the ZIP files inside it."""
+    """The remaining allowance of bytes and files to extract from a ZIP file, including nested ZIP files."""
 
     size: int
     files: int = MAX_FILES
 
 
 def _open_files(source: Path) -> Iterator[tuple[str, IO[bytes]]]:
-    """Yield each CSV file with a name for error messages. A stream is valid until the next one is requested."""
+    """Yield each CSV file's name (for error messages) and stream. A stream is only valid until the next iteration."""
     paths = [source]
     if source.is_dir():
         paths = sorted(path for path in source.rglob("*") if _is_wanted(path.name) and path.is_file())
@@ -319,7 +319,7 @@ def _open_files(source: Path) -> Iterator[tuple[str, IO[bytes]]]:
 def _open_zip(zip_name: str, stream: IO[bytes], budget: _Budget, depth: int) -> Iterator[tuple[str, IO[bytes]]]:
     with zipfile.ZipFile(stream) as archive:
         for entry in sorted(archive.infolist(), key=lambda entry: entry.filename):
-            # Errors omit the folders, which are often named after the worker.
+            # Leave folder names out of error messages, because they often include the worker's name.
             file_name = PurePosixPath(entry.filename.replace("\\", "/")).name
             if not _is_wanted(file_name):
                 continue
@@ -339,7 +339,7 @@ def _open_zip(zip_name: str, stream: IO[bytes], budget: _Budget, depth: int) -> 
 
 
 def _find_problem(entry: zipfile.ZipInfo, is_zip: bool, budget: _Budget, depth: int) -> str | None:
-    """Return why an entry must not be unpacked. zipfile never returns more bytes than the entry declares."""
+    """Return the reason to reject an entry, or None. zipfile never returns more bytes than the entry declares."""
     if entry.flag_bits & 1:
         return "the file is password-protected"
     if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
@@ -355,14 +355,14 @@ def _find_problem(entry: zipfile.ZipInfo, is_zip: bool, budget: _Budget, depth: 
 
 
 def _is_wanted(file_name: str) -> bool:
-    """Return whether a file can contain the worker's records. macOS adds hidden files with the same suffixes."""
+    """Return whether a file may contain the worker's records, skipping passenger files and hidden macOS files."""
     is_readable = file_name.lower().endswith((*SUFFIXES, ".zip"))
     return is_readable and not file_name.startswith(".") and not _PASSENGER_FILE.search(file_name)
 
 
 @contextmanager
 def _wrap_errors(name: str) -> Iterator[None]:
-    """Convert read errors into a TraceError that names the file."""
+    """Wrap read errors in a TraceError that includes the file name."""
     try:
         yield
     except TraceError:

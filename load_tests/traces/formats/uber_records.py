@@ -31,7 +31,7 @@ Position = tuple[float, float]
 
 @dataclass(frozen=True, slots=True)
 class Period:
-    """A time that a worker spent in one state, with the positions at its start and end."""
+    """An interval that a worker spent in one state, with their start and end positions."""
 
     is_online: bool
     start_us: int
@@ -46,8 +46,8 @@ class Trip:
 
     Attributes:
         state: "completed", "cancelled" or "failed".
-        request_us: The time of the request, or else of the first recorded step.
-        arrive_us: The arrival at the pickup.
+        request_us: The request time, falling back to the time of the first recorded step.
+        arrive_us: The arrival time at the pickup.
     """
 
     state: str
@@ -67,7 +67,7 @@ class Trip:
 
 @dataclass(frozen=True, slots=True)
 class PaymentLine:
-    """A part of a worker's pay, such as a fare or Uber's commission. Deductions are negative."""
+    """One line item of a worker's pay, such as a fare or Uber's commission. Deductions are negative."""
 
     time_us: int
     amount: int
@@ -76,7 +76,7 @@ class PaymentLine:
 
 @dataclass(slots=True)
 class Worker:
-    """The records of one worker."""
+    """One worker's trips, periods and payment lines."""
 
     trips: list[Trip] = field(default_factory=list)
     periods: list[Period] = field(default_factory=list)
@@ -94,7 +94,7 @@ class Worker:
 
 @dataclass(frozen=True, slots=True)
 class Archive:
-    """The content of an archive, without any identifiers. ``time_zone`` is empty if it is unknown."""
+    """The contents of an archive, stripped of identifiers. ``time_zone`` is empty if unknown."""
 
     platform: str
     currency: str
@@ -103,10 +103,10 @@ class Archive:
 
 
 def read_archive(path: Path, options: ReadOptions, tally: Tally) -> Archive:
-    """Read a ZIP file, a folder or a CSV file. Trips are sorted by time, and ``tally`` notes the unusable rows.
+    """Read an archive from a ZIP file, folder or CSV file, sorting trips by time and noting unusable rows in ``tally``.
 
     Raises:
-        TraceError: The archive has no trips, is damaged or too large, or the time zone option is invalid.
+        TraceError: The archive is corrupt, is too large or has no trips, or the time zone option is invalid.
     """
     if options.time_zone is not None and not _is_zone(options.time_zone):
         raise TraceError(f"--time-zone: {options.time_zone!r} is unknown. Use an IANA name such as Europe/Paris.")
@@ -132,14 +132,14 @@ def read_archive(path: Path, options: ReadOptions, tally: Tally) -> Archive:
 
 
 def _parse_workers(tables: Sequence[Table], parser: _Parser) -> list[Worker]:
-    """Return the records of each worker. A record that is in several tables counts once."""
-    # Only some files have a column for the worker, so an archive with a single id belongs entirely to that worker.
+    """Group the records by worker, dropping duplicates across tables."""
+    # Only some files have a worker column, so if there is just one ID, all records belong to that worker.
     ids = dict.fromkeys(cell for table in tables for cell in table.columns.get("worker", ()) if cell)
     workers = defaultdict(Worker, {worker_id: Worker() for worker_id in ids if len(ids) > 1})
 
     kept = Counter[object]()
     for table in tables:
-        # Identical rows within one table are all kept, because the deliveries of a batch can be identical.
+        # Keep identical rows within a table, because batched deliveries can look the same.
         seen = Counter[object]()
         for row in table:
             record = parser.parse(table.layout, row)
@@ -156,7 +156,7 @@ def _parse_workers(tables: Sequence[Table], parser: _Parser) -> list[Worker]:
 
 # --- Rows
 
-# Exports write the year 1970 or 0001 for "never".
+# Exports use the year 1970 or 0001 to mean "never".
 YEARS = range(2000, 2101)
 # Larger values are treated as missing.
 MAX_AMOUNT = 1e8
@@ -168,15 +168,15 @@ _IS_ONLINE = {"open": True, "enroute": True, "ontrip": True, "on_trip": True, "o
 _MONEY_FORMATTING = re.compile(r"[A-Z]{0,2}\$|[A-Z]{3}|zł|[\s'\u2019€£¥₹]|,(?=.*\.)|\.(?=.*,)")
 _GROUPED_INTEGER = re.compile(r"-?[1-9]\d{0,2}(,\d{3})+")
 _DELIVERY_PRODUCT = re.compile("eats|deliver", re.IGNORECASE)
-# The categories and classifications of lines that are not pay. Uber deducts the cash that a driver collected from the
-# payout, but the driver has still earned it.
+# Categories and classifications of lines that do not count as pay. Uber deducts cash that the driver collected from
+# the payout, but the driver still earned it.
 _NOT_PAY = re.compile(r"(?<![a-z])(tax|tolls?|cash_collected|airport.(fee|surcharge)|cleaning|parking)(?![a-z])")
 _TIP = re.compile(r"(?<![a-z])tip(?![a-z])")
 
 
 @dataclass(frozen=True)
 class _Parser:
-    """Converts rows into records."""
+    """A parser that converts rows into records."""
 
     zone: ZoneInfo
     currency: str
@@ -184,7 +184,7 @@ class _Parser:
     tally: Tally
 
     def parse(self, layout: Layout, row: Row) -> Period | Trip | PaymentLine | None:
-        """Return the record of a row, or None if a trace has no use for it."""
+        """Parse a row into a record, or return None if it is invalid or irrelevant to the trace."""
         if layout.content == "periods":
             return self._parse_period(row)
         if layout.content == "trips":
@@ -199,7 +199,7 @@ class _Parser:
             return None
 
         if end_us is None or end_us < start_us:
-            # The next period can start days later, so extending this one until then would invent hours.
+            # The next period may start days later, so extending this one up to it would inflate the hours.
             duration_ms = _parse_number(row.get("duration_ms"), 0, 1000 * MAX_DURATION_S)
             end_us = start_us + round((duration_ms or 0) * 1000)
         return Period(is_online, start_us, end_us, self._parse_position(row, "start"), self._parse_position(row, "end"))
@@ -252,7 +252,7 @@ class _Parser:
     def _parse_amount(self, row: Row, name: str) -> int | None:
         text = _MONEY_FORMATTING.sub("", row.get(name, ""))
         minor_units = get_minor_units_per_unit(self.currency)
-        # "1,200" is a decimal only in a currency with three decimal places.
+        # Read "1,200" as a decimal only if the currency has three decimal places.
         if _GROUPED_INTEGER.fullmatch(text) and minor_units < 1000:
             text = text.replace(",", "")
 
@@ -262,7 +262,7 @@ class _Parser:
         return int((Decimal(repr(amount)) * minor_units).to_integral_value(ROUND_HALF_UP))
 
     def _parse_position(self, row: Row, name: str) -> Position | None:
-        """Return a rounded position. Exports write 0, 0 where they have none."""
+        """Return the rounded position, or None if it is invalid or missing, which exports record as (0, 0)."""
         latitude = _parse_number(row.get(f"{name}_lat"), -90, 90)
         longitude = _parse_number(row.get(f"{name}_lng"), -180, 180)
         if latitude is None or longitude is None or latitude == longitude == 0:
@@ -270,7 +270,7 @@ class _Parser:
         return round(latitude, self.position_decimals), round(longitude, self.position_decimals)
 
     def _parse_times(self, row: Row, *steps: str) -> list[int | None]:
-        """Return the times of consecutive steps, from their UTC columns or else from their local columns."""
+        """Parse the times of consecutive steps, preferring the UTC columns to the local ones."""
         utc_times = [_parse_time(row.get(f"{step}_utc")) for step in steps]
         first_utc_us = min((to_unix_us(time) for time in utc_times if time), default=0)
 
@@ -316,10 +316,10 @@ def _parse_time(text: str | None) -> datetime | None:
 
 
 def _assign_pay(worker: Worker, currency: str, tally: Tally) -> None:
-    """Set the pay of each trip. Payments have no trip id, so they are matched by time.
+    """Assign pay to each trip. Payments have no trip ID, so they are matched by time.
 
-    The lines with the same time form one payment. Uber dates it at the trip's request. Uber Eats dates it up to an hour
-    before the courier accepts, so deliveries get the remaining payments in order, and neighbours can be swapped.
+    Lines with the same timestamp form one payment. Uber uses the trip's request time, but Uber Eats uses a time up to
+    an hour before acceptance. Deliveries therefore take the remaining payments in order, which may swap adjacent ones.
     """
     payments = Counter[int]()
     for line in worker.payment_lines:
@@ -342,7 +342,7 @@ def _assign_pay(worker: Worker, currency: str, tally: Tally) -> None:
 
 
 def _assign_tips(worker: Worker, tally: Tally) -> None:
-    """Add each tip to the paid trip that is nearest in time, if there is one within a day."""
+    """Add each tip to the paid trip closest in time, if there is one within a day."""
     trips = [trip for trip in worker.trips if trip.pay and trip.state == "completed"]
     for line in filter(lambda line: line.is_tip, worker.payment_lines):
         index = bisect_left(trips, line.time_us, key=lambda trip: trip.request_us)
@@ -356,7 +356,7 @@ def _assign_tips(worker: Worker, tally: Tally) -> None:
 # --- Currency and time zone
 
 MAX_OFFSET_SAMPLES = 48
-# Many zones have the same offsets, so the likely ones are tried first: the zone of the currency, then the common ones.
+# Many zones share the same offsets, so try the likely ones first: the currency's zone, then the common zones.
 _ZONE_OF_CURRENCY = {"CHF": "Europe/Zurich", "CAD": "America/Toronto", "PLN": "Europe/Warsaw"}
 _COMMON_ZONES = (
     "Europe/Paris",
@@ -376,13 +376,13 @@ _COMMON_ZONES = (
 
 
 def _infer_currency(tables: Sequence[Table]) -> str:
-    """Return the most frequent currency, or USD if the archive specifies none."""
+    """Return the most common currency, or USD if the archive does not specify one."""
     codes = Counter(cell.upper() for table in tables for cell in table.columns.get("currency", ()))
     return next((code for code, _ in codes.most_common() if is_currency(code)), "USD")
 
 
 def _infer_zone(tables: Sequence[Table], currency: str, preferred: str | None) -> str | None:
-    """Return the zone that a column specifies, or else the one that best explains the pairs of UTC and local times."""
+    """Return the zone from the time zone column, or failing that, the best fit to the recorded UTC offsets."""
     names = Counter(cell for table in tables for cell in table.columns.get("time_zone", ()))
     for name, _ in names.most_common(8):
         if _is_zone(name):

@@ -19,31 +19,31 @@ from load_tests.traces.schema import REQUESTS, SHIFTS, Tally, build_table, build
 from load_tests.traces.source import Format, ReadOptions, TraceMetadata, TraceSource
 from services.runtime.progress import ProgressCallback
 
-# A trip without a position takes that of an online period whose start or end is this close in time. Also, a break
-# shorter than this does not end a shift.
+# A trip without a position borrows one from an online period that starts or ends within this time. Breaks shorter
+# than this do not end a shift.
 NEAR_US = 300_000_000
-# The distance on streets, divided by the straight line.
+# The ratio of road distance to straight-line distance.
 DETOUR = 1.3
 
-# A time in microseconds, and where the worker was at that time.
+# A time in microseconds and the worker's position at that time.
 Mark = tuple[int, Position]
 
 
 class Placer:
-    """Draws the positions that an archive gives only roughly, or not at all."""
+    """A random generator for positions that are rounded or missing in an archive."""
 
     def __init__(self, seed: int, decimals: int) -> None:
         self._rng = random.Random(seed)
         self._half_square = 0.5 * 10.0**-decimals
 
     def draw_in_square(self, position: Position) -> Position:
-        """Return a random point that rounds to this position. Short trips would otherwise end where they begin."""
+        """Return a random point that rounds to ``position``, so that short trips do not end where they start."""
         north = self._rng.uniform(-self._half_square, self._half_square)
         east = self._rng.uniform(-self._half_square, self._half_square)
         return _move(position, north, east)
 
     def draw_at_distance(self, position: Position, metres: float) -> Position:
-        """Return a point in a random direction, at about this distance on streets."""
+        """Return a point roughly ``metres`` away by road, in a random direction."""
         degrees = metres / DETOUR / METRES_PER_DEGREE
         angle = self._rng.uniform(0, math.tau)
         east = degrees * math.sin(angle) / math.cos(math.radians(position[0]))
@@ -57,7 +57,7 @@ def _move(position: Position, north: float, east: float) -> Position:
 
 
 def _build_tables(workers: Sequence[Worker], placer: Placer, tally: Tally) -> tuple[pa.Table, pa.Table]:
-    """Return requests and shifts. ``tally`` counts dropped trips, and positions that were borrowed or drawn."""
+    """Build the request and shift tables, counting dropped trips and estimated positions in ``tally``."""
     requests: list[dict[str, Any]] = []
     shifts: list[tuple[Any, ...]] = []
     for number, worker in enumerate(workers, 1):
@@ -94,7 +94,7 @@ def _build_tables(workers: Sequence[Worker], placer: Placer, tally: Tally) -> tu
 
 
 def _merge_online_periods(periods: Sequence[Period]) -> list[tuple[int, int]]:
-    """Return the start and end of each shift, in order."""
+    """Merge online periods into shifts, and return their start and end times in order."""
     shifts: list[tuple[int, int]] = []
     for start_us, end_us in sorted((period.start_us, period.end_us) for period in periods if period.is_online):
         if shifts and start_us - shifts[-1][1] < NEAR_US:
@@ -118,7 +118,7 @@ def _find_position_at(marks: Sequence[Mark], time_us: int | None) -> Position | 
 
 
 def _locate_trip(trip: Trip, marks: Sequence[Mark], placer: Placer, tally: Tally) -> tuple[Position, Position] | None:
-    """Return the pickup and the drop-off, or None if the trip is dropped."""
+    """Return the pickup and drop-off positions, or None if the trip has to be dropped."""
     pickup = trip.pickup or _find_position_at(marks, trip.pickup_us)
     if pickup:
         pickup = placer.draw_in_square(pickup)
@@ -172,7 +172,7 @@ def _build_request(name: str, courier: str, trip: Trip, pickup: Position, dropof
 
 
 class WorkerArchiveFormat(Format):
-    """A ZIP file, a folder or a CSV file from Uber or Uber Eats."""
+    """An Uber or Uber Eats data export, as a ZIP file, folder or CSV file."""
 
     name = "worker-archive"
     title = "the archive that Uber or Uber Eats gives to a worker"
@@ -184,7 +184,7 @@ the original fare of a ride. recorded_pay_minor: the payment that matches the tr
 tips, tolls and taxes. An archive without any positions cannot become a trace."""
 
     def recognises(self, path: Path) -> bool:
-        """Return whether the path contains one of Uber's files. No other format is zipped, so any ZIP file counts."""
+        """Return whether the path contains an Uber file. Any ZIP file matches, because no other format is zipped."""
         if path.suffix.lower() == ".zip":
             return True
 
@@ -194,7 +194,7 @@ tips, tolls and taxes. An archive without any positions cannot become a trace.""
             return False
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - small file
-        """Open the trace. Raises TraceError."""
+        """Open the trace, raising TraceError if it is unreadable or invalid."""
         tally = Tally()
         archive = read_archive(path, options, tally)
         tally.rows = sum(len(worker.trips) for worker in archive.workers)
@@ -208,7 +208,7 @@ tips, tolls and taxes. An archive without any positions cannot become a trace.""
         if not archive.time_zone:
             tally.note("trips with local times that are assumed to be UTC", requests.num_rows)
 
-        # Name the trace after the platform, because the file's name often contains the worker's name.
+        # Name the trace after the platform, because the file name often contains the worker's name.
         metadata = TraceMetadata(
             name=archive.platform,
             format=self.name,
