@@ -1,5 +1,5 @@
-// The dashboards that services/metrics/boards declares. Operators get curves from Prometheus. Other people, and
-// operators without Prometheus, get the present values of the measures in the same places.
+// Renders the dashboards declared in services/metrics/boards. Operators see time series from Prometheus. Everyone
+// else, including operators without Prometheus, sees the measures' current values in the same layout.
 import { describeAudit } from "/assets/boards/audit.js";
 import { createPanel } from "/assets/boards/panels.js";
 import { openMeasures } from "/assets/boards/values.js";
@@ -12,10 +12,10 @@ import { gettext, pgettext } from "/assets/shared/language.js";
 
 const DEFAULT_PERIOD_S = 3 * 3600;
 const MIN_REFRESH_MS = 5000;
-// The pause is at least this many times as long as a request took, so that an open page never keeps Prometheus busy.
+// Wait at least this multiple of the last request's duration, so that an open page never keeps Prometheus busy.
 const PAUSE_FACTOR = 5;
 
-// Why there are no curves, by the server's reason.
+// Messages that explain why there are no time series, keyed by the server's reason code.
 const REASONS = {
   not_configured: gettext("This server has no Prometheus. Start it with --run-prometheus or --prometheus-url."),
   installing: gettext("The server is installing Prometheus."),
@@ -30,7 +30,7 @@ const REASONS = {
 
 const hasPresentValues = (row) => row.measures.length || row.panels.some((panel) => Object.keys(panel.present).length);
 
-/** Resolve to the curves of a board, or to {problem} with a sentence. */
+/** Fetch a dashboard's time series. On failure, resolve to {problem} with a message for the user. */
 async function fetchCurves(board, period, signal) {
   const query = new URLSearchParams({ board, period, [MARKET]: marketInAddress() });
   try {
@@ -42,9 +42,9 @@ async function fetchCurves(board, period, signal) {
 }
 
 class Boards {
-  /** By slug: the value of a measure, or its values by key. */
+  /** Measure values by slug. Each is either a single value or an object of values by key. */
   values = {};
-  /** The AuditSummary, or null if there is none. Undefined hides its row, as for a moment in the past. */
+  /** The AuditSummary, or null if there is none. Undefined hides the audit row, as when viewing a past moment. */
   audit = undefined;
   /** The result of `fetchCurves`, or null. */
   curves = null;
@@ -81,7 +81,7 @@ class Boards {
     document.addEventListener("visibilitychange", () => this.refresh());
   }
 
-  /** Take the present values of the measures, by slug, and the audit result. */
+  /** Update the page with the current measure values, keyed by slug, and the audit result. */
   showValues(values, audit) {
     this.values = values;
     this.audit = audit;
@@ -124,7 +124,7 @@ class Boards {
     return { element: el("section", {}, heading, line("tiles"), line("plots")), heading, panels, more, tiles };
   }
 
-  /** Load the curves now and again later, as long as somebody can see them. */
+  /** Fetch the time series and schedule the next refresh, as long as the dashboard is visible. */
   async refresh() {
     clearTimeout(this.timer);
     this.request.abort();
@@ -159,13 +159,13 @@ class Boards {
 
     const content = el("div", {}, row.heading.cloneNode(true), ...describeAudit(row.tiles, this.audit));
     row.element.hidden = this.audit === undefined;
-    // Unchanged text stays in place, so that it can be selected and read aloud.
+    // Leave the DOM alone if the text is unchanged, so that selections and screen readers are not disturbed.
     if (content.textContent !== row.element.textContent) row.element.replaceChildren(content);
   }
 
   drawRow({ element, panels, more }) {
     const hasCurves = Boolean(this.curves?.panels);
-    // Charts need their final width, so all panels of a row appear before any is drawn.
+    // Charts need their final width, so show all of a row's panels before drawing any of them.
     for (const panel of panels) panel.element.hidden = !(hasCurves || panel.canShow(this.values));
     element.hidden = !more && panels.every((panel) => panel.element.hidden);
 
@@ -176,6 +176,6 @@ class Boards {
   }
 }
 
-/** Show the boards in an element. The page must know the market's currency and time zone, and call `showValues`. */
+/** Render the dashboards in `root`. The page must set the market's currency and time zone, and call `showValues`. */
 export const startBoards = async (root, seesCurves) =>
   new Boards(root, await readIfAllowed("/live/catalogue"), seesCurves);

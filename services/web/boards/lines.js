@@ -1,4 +1,4 @@
-// Lines and stacks over time. The page labels the axes itself, because Plotly knows neither time zones nor our units.
+// Line and stacked area charts. We label the axes ourselves, because Plotly supports neither time zones nor our units.
 import { figure } from "/assets/shared/charts.js";
 import { $, colour } from "/assets/shared/elements.js";
 import { dayAndMonth, dayAndTime, localTime, moment, typedTime } from "/assets/shared/formats.js";
@@ -10,16 +10,16 @@ const ROUND_DURATIONS_S = [...ROUND_SECONDS, ...[1, 2, 7, 14].map((days) => days
 const TICK_WIDTH = 70;
 const VALUE_STEPS = 4;
 const COLOURS = 10;
-// Units whose axis need not begin at 0, with a value that it always shows instead.
+// Units whose axis need not start at 0, each with the baseline value that the axis always includes instead.
 const BASES = { "suffix:stars": 5, "suffix:×": 1 };
 
-/** The name of the colour of a chart's nth line in style.css. */
+/** Return the name of the style.css colour for a chart's nth series. */
 export const seriesColour = (place) => `series-${place % COLOURS}`;
 
 const translucent = (name) => colour(name).replace("rgb(", "rgba(").replace(")", ", 0.65)");
 const multiples = (step, first, last) => Array.from({ length: last - first + 1 }, (_, place) => (first + place) * step);
 
-/** Ticks at round times of the market's time zone. */
+/** Build the time axis, with ticks at round times in the market's time zone. */
 function buildTimeAxis(times, width) {
   const range = [times[0], times.at(-1)];
   const minStep = ((range[1] - range[0]) * TICK_WIDTH) / width;
@@ -42,7 +42,7 @@ function buildTimeAxis(times, width) {
   };
 }
 
-/** Ticks at round values. A limit far above the values stays outside, or it would flatten them. */
+/** Build the value axis, with round ticks. A limit far above the data is left out, as it would flatten the lines. */
 function buildValueAxis({ unit, limit, format }, values) {
   const shown = [BASES[unit] ?? 0, ...values];
   if (limit && limit.value <= 4 * Math.max(...shown)) shown.push(limit.value);
@@ -59,7 +59,7 @@ function buildValueAxis({ unit, limit, format }, values) {
   return { range, tickvals, ticktext: tickvals.map((value) => format(value, true)), ticklabelstandoff: 4 };
 }
 
-/** Group the places that have a value into runs. A gap longer than `maxGap` ends a run: Plotly would stack it as 0. */
+/** Split the indices that have data into runs at gaps longer than `maxGap`, which Plotly would otherwise stack as 0. */
 function findRuns(lines, times, maxGap) {
   const runs = [];
   let previous = -Infinity;
@@ -110,7 +110,7 @@ function buildMarks({ limit }, policies) {
   return { shapes: [...changes, ...limits], annotations };
 }
 
-/** Draw a panel. ``lines``: {name, colour, values}, with a value or null for each time. */
+/** Draw a panel's chart. Each of `lines` is {name, colour, values}, with one value or null per timestamp. */
 export function drawLines(id, panel, lines, { times, policies, window_s: windowS }) {
   const heights =
     panel.kind === "stack"

@@ -1,4 +1,4 @@
-// The panels of a board: numbers, lines, stacks and alerts.
+// Dashboard panels: numbers, line charts, stacked charts and alerts.
 
 import { drawLines, seriesColour } from "/assets/boards/lines.js";
 import { describePeriod, readValue } from "/assets/boards/values.js";
@@ -12,7 +12,7 @@ const whole = new Intl.NumberFormat(locale, { maximumFractionDigits: 0 });
 const megabytes = new Intl.NumberFormat(locale, { style: "unit", unit: "megabyte", maximumFractionDigits: 0 });
 const rounded = (value) => (Math.abs(value) < 10 ? digits : whole).format(value);
 
-// By the units of services/metrics/boards/parts.py.
+// Formatters for the units defined in services/metrics/boards/parts.py.
 const FORMATS = {
   short: rounded,
   none: rounded,
@@ -29,7 +29,7 @@ const FORMATS = {
 const translate = (text) => pgettext("board", text);
 const note = (text) => el("p", { class: "quiet nothing" }, text);
 
-/** ``rows``: {legend, value, text}. A value beyond the panel's limit is red, and says so. */
+/** Render rows of {legend, value, text}. A value beyond the panel's limit is shown in red, with a badge. */
 function listNumbers({ limit, unit }, rows) {
   const items = rows.map(({ legend, value, text }) => {
     const isBad = limit && value != null && value < limit.value === limit.below;
@@ -58,7 +58,7 @@ function listAlerts(series) {
   return el("ul", { class: "alerts" }, ...items);
 }
 
-/** The legend has the latest values, so that it stands in for the chart without a pointer or without sight. */
+/** Render a legend with the latest values, as an alternative to the chart for keyboard and screen reader users. */
 function listLatest(lines, format) {
   const items = lines.map(({ name, colour, values }) =>
     el(
@@ -74,7 +74,7 @@ function listLatest(lines, format) {
 
 let panels = 0;
 
-/** Create the element of a declared panel, with the functions that fill it. ``measures``: the catalogue, by slug. */
+/** Create a panel's element and the functions that update it. `measures` is the catalogue, keyed by slug. */
 export function createPanel(panel, measures) {
   const title = translate(panel.title);
   const format = FORMATS[panel.unit];

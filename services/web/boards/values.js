@@ -1,4 +1,4 @@
-// The present values of the catalogue's measures, in words.
+// Formats and displays the current values of the catalogue's measures.
 import { badge, el, factList, openDialog } from "/assets/shared/elements.js";
 import { inUnit } from "/assets/shared/formats.js";
 import { gettext, pgettext, translatedName } from "/assets/shared/language.js";
@@ -11,13 +11,13 @@ const FAMILIES = {
   governmentality: gettext("Governmentality"),
 };
 
-/** The time that a measure covers, in words. */
+/** Return a translated description of the period that a measure covers. */
 export const describePeriod = (measure) => pgettext("board", measure.period);
 
-/** The values of a measure by key. Its only value has the key "all". */
+/** Return a measure's values by key. A single-valued measure uses the key "all". */
 const byKey = (value) => (typeof value === "object" ? (value ?? {}) : { all: value });
 
-/** Return {value, label, text} of one of a measure's values. */
+/** Return {value, label, text} for one of a measure's values. */
 export function readValue(measure, values, key) {
   const [label, unit] = Object.hasOwn(measure.parts, key) ? measure.parts[key] : [key, measure.unit];
   const value = byKey(values)[key];
@@ -47,7 +47,7 @@ function describeMeasure(measure, values) {
   );
 }
 
-/** Open a dialog with all values of some measures. ``measures`` and ``values``: by slug. */
+/** Open a dialog that lists every value of the given measures. `measures` and `values` are keyed by slug. */
 export function openMeasures(title, slugs, measures, values) {
   const hint = gettext(
     "A dash means that nothing of the kind has happened yet, or that it could describe fewer than ten people",

@@ -1,11 +1,11 @@
-// What somebody has changed in a job of the courier, with the old and the new value.
+// Describes changes to a courier's job, showing the old and new values.
 import { describeLoad } from "/assets/shared/amounts.js";
 import { placeName, shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { market, money } from "/assets/shared/money.js";
 import { BETWEEN, HANDOVER, isOpen, isRide, stopName, stopOf } from "/assets/shared/stops.js";
 
-/** Return a line for each value that differs. Both arguments have texts by their names. */
+/** Return a line for each changed value. Both arguments map labels to display strings. */
 const differences = (before, after) =>
   Object.keys(after)
     .filter((name) => (before[name] || "") !== (after[name] || ""))
@@ -23,7 +23,7 @@ const valuesOf = ({ after, before, details = {}, collectMinorUnits, loaded }) =>
 });
 
 /**
- * Return the lines about a stop. ``old``: its earlier state or, for a new second attempt, the first attempt.
+ * Return one line per change to a stop. `old` is its previous state or, for a new second attempt, the first attempt.
  * @param {api.JobStop | undefined} old
  * @param {api.JobStop} stop
  */
@@ -35,7 +35,7 @@ function describeStop(old, stop) {
   }
   if (!old || !isOpen(stop) || stop.purpose === HANDOVER) return [];
 
-  // A label alone is no change: the page adds one to a position when it can.
+  // A new label alone doesn't count as a change, because the page adds labels to positions when it can.
   const hasMoved = JSON.stringify(old.place.position) !== JSON.stringify(stop.place.position);
   // The market sets the times of a second attempt.
   const lines = stop.firstAttemptId
@@ -45,13 +45,13 @@ function describeStop(old, stop) {
 }
 
 /**
- * Say how a job differs from its earlier state. Return an empty text if it does not, or if the courier has agreed.
+ * Describe how a job has changed. Return an empty string if it is unchanged or the courier agreed to the change.
  * @param {api.Job} old
  * @param {api.Job} job
  */
 export function describeChange(old, job) {
   const { change, number } = job;
-  // A courier sees more of a reserved job when it begins.
+  // More details of a reserved job become visible once it starts, which doesn't count as a change.
   if (old.state === "JOB_STATE_SCHEDULED" && job.state !== old.state) return "";
   if (change?.state === "JOB_CHANGE_STATE_MADE" && (change.byDriver || old.change?.state === "JOB_CHANGE_STATE_ASKED"))
     return "";

@@ -1,4 +1,4 @@
-// The courier's page for the phone: start it, also without a network, and draw what the courier has to do next.
+// Entry point of the courier's mobile page. It starts with or without a network and shows what to do next.
 
 import * as device from "/assets/courier/device.js";
 import { missedCard } from "/assets/courier/follow_ups.js";
@@ -56,17 +56,17 @@ import { hoursText } from "/assets/shared/timesheet.js";
 
 const { state, link } = shift;
 const problem = $("problem");
-// Every so many seconds the page sends its position and rings for an open question. At rest, it sends less often.
+// Seconds between location updates, and between rings for a pending question. Updates are rarer when stationary.
 const TURN_S = 5;
 const AT_REST_S = 20;
-// The key of the stop on the screen.
+// The key of the stop that is currently on screen.
 let shownStop;
 let isStopped = false;
-// The id of the last question that the courier saw while they had stops. Its answers never take the place of a stop's
+// The ID of the last question shown while the courier had stops. Its answer buttons must never replace a stop's
 // buttons.
 let askedEnRoute;
 
-// --- the shift
+// --- shift
 
 const vehicle = () =>
   [localStorage.getItem("vehicle"), state.work.courier?.profile?.vehicleType, ...state.policy.vehicles].find((type) =>
@@ -77,12 +77,12 @@ async function goOnline() {
   const vehicleType = vehicle();
   const last = state.work.courier?.profile;
   const position = await device.locate();
-  await shift.sync(); // the end of the last shift may still wait
+  await shift.sync(); // the end of the previous shift may still be queued
   const online = { profile: { vehicleType, skills: last?.skills }, position };
   if (link.isAway && shift.isHourly())
     await shift.tap("GoOnline", (occurredTime) => ({ online: { ...online, occurredTime } }), gettext("Go online"));
   else await act("GoOnline", { online: { ...online, clientTime: device.deviceTime() } });
-  // They are about the last shift.
+  // Dismiss notices left over from the previous shift.
   const outdated = state.notices.filter(
     (notice) => notice.tone === "warn" || (notice.tone === "info" && isOld(notice)),
   );
@@ -136,7 +136,7 @@ function todayText() {
   return state.earnings ? moneyOf(state.earnings) : "–";
 }
 
-/** Return the sentences about what the courier still has after a shift: goods and cash. */
+/** Return reminders about any goods and cash that the courier still has after a shift. */
 function leftovers() {
   const jobs = shift
     .jobsAboard()
@@ -184,7 +184,7 @@ function startCard() {
   );
 }
 
-/** Say which place the courier has in the queue of a zone, or how they get it back. */
+/** Describe the courier's place in a zone's queue, or how to get it back. */
 function queueText() {
   const { queue, keptPlace } = state.work.courier ?? {};
   if (keptPlace && keptPlace.zone !== queue?.zone && epoch(keptPlace.returnByTime) > shift.now())
@@ -214,7 +214,7 @@ const waitingCard = () =>
   );
 
 /**
- * Without a network it is no link, because an installed page has no button that leads back from the browser's error.
+ * The link is disabled without a network, because an installed app has no way back from the browser's error page.
  */
 const earningsLink = () =>
   el(
@@ -228,8 +228,8 @@ const earningsLink = () =>
 // --- drawing
 
 /**
- * Make an element show parts: [key, data, create], or a false value. A part is created again only when its data
- * changes.
+ * Render parts in an element. Each part is [key, data, create], or falsy to skip it. A part is recreated only when its
+ * data changes.
  */
 const show = (id, ...parts) =>
   showItems(
@@ -255,7 +255,7 @@ function positionWarning() {
   return stale && warning(gettext("The server has no recent position of you. You get no offers until it has one."));
 }
 
-/** Return the short line for the notices of one action, followed by their explanations. Warnings stay in full view. */
+/** Return a headline for the notices from one action, followed by their explanations. Warnings are never collapsed. */
 function summarise(notices) {
   const warnings = notices.filter(({ tone }) => tone !== "info").map(({ text }) => text);
   const texts = notices.filter(({ tone }) => tone === "info").map(({ text }) => text);
@@ -265,7 +265,7 @@ function summarise(notices) {
   return [...splitExplanation(texts[0]), ...texts.slice(1)];
 }
 
-/** Create one card for the notices of one action. */
+/** Create a single card for all the notices from one action. */
 function noticeCard(notices) {
   const { tone, time } = notices.find(({ tone }) => tone !== "info") ?? notices[0];
   const [line, ...explanation] = summarise(notices);
@@ -286,7 +286,7 @@ function noticeCard(notices) {
   );
 }
 
-/** Create one line that opens further notices. */
+/** Create a collapsed section that contains the earlier notices. */
 const oldNotices = (notices) =>
   el(
     "details",
@@ -296,7 +296,7 @@ const oldNotices = (notices) =>
   );
 
 /**
- * Return the offer or change that expires first. ``subject``: the ids that its answer names.
+ * Return the pending offer or change that expires first. Its `subject` contains the IDs needed to answer it.
  * @param {api.GetCourierResponse} response
  */
 function openQuestion({ offer, jobs = [] }) {
@@ -322,7 +322,7 @@ function drawAlerts(isOnline) {
   const isBusy = hasOfferOrJob();
   $("setup").hidden = isBusy || device.isSimulated;
   const groups = [...Map.groupBy(state.notices, ({ group, text }) => group ?? text).values()];
-  // A refused report needs a call, so it stays in sight. Between shifts, one other notice is enough.
+  // A rejected report needs a phone call, so it stays visible. Between shifts, show at most one other notice.
   const shown = groups.filter(
     ([notice], index) => notice.tone === "bad" || (!isOld(notice) && (shift.isOnline() || !index)),
   );
@@ -363,7 +363,7 @@ function drawAlerts(isOnline) {
   $("unsent").className = link.isAway ? "notice warn" : "quiet";
 }
 
-/** Draw the next visit and the later ones, and return the next one. */
+/** Render the upcoming visits, and return the next one. */
 function drawRoute(isOnline, hasQuestion) {
   const visits = visitsOf(isOnline ? shift.openStops() : []);
   const stops = visits.flat();
@@ -389,7 +389,7 @@ function drawRoute(isOnline, hasQuestion) {
 }
 
 /**
- * Tell the demo's visitor where the simulated car is, so that they know when to tap.
+ * Show demo visitors where the simulated car is, so that they know when to tap.
  * @param {shift.RouteStop} [next]
  */
 function drawCar(next) {
@@ -408,7 +408,7 @@ function drawCar(next) {
 function controls(question, next, isOnline) {
   if (shift.isOnBreak())
     return ["break", () => button(gettext("End the break"), setBreak(false), { class: "large primary" })];
-  // The server may reorder the stops of a visit, which must not replace its buttons.
+  // Sort the key, so that the buttons are not recreated when the server reorders a visit's stops.
   if (next)
     return [
       next
@@ -425,7 +425,7 @@ function controls(question, next, isOnline) {
   return ["offline", () => button(gettext("Go online"), attempting(problem, goOnline), { class: "large primary" })];
 }
 
-// What the page has rung for: questions, and notices by their time.
+// The IDs of the items that the page has already rung for. Notices are identified by their timestamp.
 let announced = null;
 
 /** Ring and scroll to the top when something new needs the courier's attention. */
@@ -448,7 +448,7 @@ function draw() {
     );
   }
   if (isStopped || !state.work || !state.policy) return;
-  // Without a network nobody can answer.
+  // Questions can't be answered without a network, so they are hidden.
   const isOnline = shift.isOnline();
   const isAtWork = isOnline && !shift.isOnBreak();
   const question = !link.isAway && openQuestion(state.work);
@@ -500,11 +500,11 @@ function draw() {
   );
 }
 
-// --- time
+// --- timers
 
 let recorded = { position: null, time: 0 };
 
-/** Keep the position for the server, if the last one is old enough. */
+/** Queue the current position for upload, if enough time has passed since the last one. */
 function recordPosition() {
   const { position } = device.place;
   const time = performance.now() / 1000;
@@ -520,13 +520,13 @@ function tick() {
   if (isStopped) return;
   draw();
   recordPosition();
-  if (device.isSimulated) shift.sync(); // the car and the clock move without a message on the stream
+  if (device.isSimulated) shift.sync(); // the car and the clock advance without any message on the stream
   if (++ticks % TURN_S) return;
   if (state.work && !link.isAway && openQuestion(state.work)) ring();
   if (link.isAway || !link.hasStream || outbox.isDue() || (shift.isOnShift() && ticks % AT_REST_S === 0)) shift.sync();
 }
 
-// --- the start
+// --- startup
 
 function stop() {
   isStopped = $("earnings").hidden = true;
@@ -534,7 +534,7 @@ function stop() {
 }
 
 async function open(courierId) {
-  // Two windows must not use one outbox, so the newer one takes over.
+  // Two windows must not share the outbox, so the newer one takes over.
   await new Promise((resolve) => {
     navigator.locks
       .request("courier", { steal: true }, () => {
@@ -551,7 +551,7 @@ async function open(courierId) {
   });
   await shift.load(courierId, draw);
   draw();
-  $("now").addEventListener("change", draw); // the button counts the ticked jobs
+  $("now").addEventListener("change", draw); // the button shows how many jobs are ticked
   setInterval(tick, 1000);
   document.addEventListener("visibilitychange", () => {
     draw();
@@ -560,8 +560,8 @@ async function open(courierId) {
 }
 
 /**
- * Show the last courier's work at once, because the sign-in needs a network. Nothing is sent until the server knows the
- * viewer.
+ * Show the previous courier's cached work immediately, because signing in needs a network. Nothing is sent until the
+ * server has authenticated the user.
  */
 async function start() {
   const market = marketInAddress();

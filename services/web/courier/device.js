@@ -1,24 +1,24 @@
-// The phone: its position and its screen.
+// Access to the phone's geolocation and screen wake lock.
 import { timestamp } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-// --- the demo
+// --- demo mode
 
 const carInAddress = new URLSearchParams(location.search).get("car");
 if (carInAddress) sessionStorage.setItem("car", carInAddress);
 const car = sessionStorage.getItem("car")?.split(",").map(Number);
-/** After ?car=latitude,longitude in its address, this tab goes online there and a simulation sends the positions. */
+/** True if the tab was opened with ?car=latitude,longitude. It goes online there, and its GPS fixes are simulated. */
 export const isSimulated = Boolean(car);
 
-/** Return the phone's time for a report. A simulated market has its own clock, so the server sets the time. */
+/** Return the device time for a report, or undefined in a simulation, where the server uses the market's own clock. */
 export const deviceTime = () => (isSimulated ? undefined : timestamp(Date.now() / 1000));
 
-// --- the position
+// --- geolocation
 
 const PRECISE = { enableHighAccuracy: true };
 const FIRST_POSITION_MS = 30_000;
 
-/** `position`: where the phone is, or null if that is not known now. `problem`: why not, and what to do. */
+/** `position` is the phone's current position, or null if unknown. `problem` then explains why, and what to do. */
 export const place = { position: null, problem: "" };
 let watch = null;
 let screenLock = null;
@@ -35,7 +35,7 @@ const helpFor = (error) =>
       )
     : gettext("Your phone finds no position. Turn on its location service, or go outside.");
 
-/** Resolve to the present position. The browser asks for permission the first time. */
+/** Resolve to the current position. The browser prompts for permission on first use. */
 export function locate() {
   if (isSimulated) return Promise.resolve({ latitude: car[0], longitude: car[1] });
   return new Promise((resolve, reject) => {
@@ -48,8 +48,8 @@ export function locate() {
 }
 
 /**
- * Start or stop to follow the position and to keep the screen on. A hidden page gets no positions, so its last one no
- * longer counts.
+ * Start or stop tracking the position and keeping the screen awake. A hidden page receives no GPS fixes, so its last
+ * position is discarded.
  */
 export function follow(isWanted, changed) {
   const follows = isWanted && !isSimulated && !document.hidden;
@@ -65,7 +65,7 @@ export function follow(isWanted, changed) {
       (error) => set(null, helpFor(error)),
       PRECISE,
     );
-    screenLock = navigator.wakeLock?.request("screen").catch(() => null); // phones refuse it while they save power
+    screenLock = navigator.wakeLock?.request("screen").catch(() => null); // phones deny this in power-saving mode
   } else {
     navigator.geolocation.clearWatch(watch);
     screenLock?.then((lock) => lock?.release());
@@ -73,7 +73,7 @@ export function follow(isWanted, changed) {
   }
 }
 
-/** Return a link that opens the phone's app for navigation, or a map on a computer. */
+/** Return a URL that opens the phone's navigation app, or a web map on a desktop. */
 export function navigationTo({ latitude = 0, longitude = 0 }) {
   const to = `${latitude},${longitude}`;
   if (/iPhone|iPad/.test(navigator.userAgent)) return `https://maps.apple.com/?daddr=${to}`;

@@ -1,4 +1,4 @@
-// The end of a ride: the amount on the taximeter, and what the rider pays in the car.
+// Payment at the end of a ride: the taximeter amount, and what the rider pays in the car.
 import * as outbox from "/assets/courier/outbox.js";
 import { rideName } from "/assets/courier/rides.js";
 import { report, usesMeter } from "/assets/courier/shift.js";
@@ -9,7 +9,7 @@ import { AMOUNT, currencyOf, minorUnits, minorUnitsOf, money, sum } from "/asset
 /** @import { RouteStop } from "/assets/courier/shift.js" */
 
 /**
- * Price a ride again. The report waits for a connection, like the step that follows it.
+ * Reprice a ride. The request is queued in the outbox, like the progress report that follows it.
  * @param {RouteStop} stop
  * @param {Partial<api.RepriceRideRequest>} change
  */
@@ -18,7 +18,7 @@ export function reprice({ jobId, job }, label, change) {
 }
 
 /**
- * Return what is due besides the fare, in minor units: expenses and goods, less earlier payments.
+ * Return the amount due on top of the fare, in minor units: expenses and goods, minus earlier payments.
  * @param {RouteStop} stop
  */
 function dueBesidesFare({ job, collectMinorUnits }) {
@@ -28,8 +28,8 @@ function dueBesidesFare({ job, collectMinorUnits }) {
 }
 
 /**
- * Create the fields for the payment at the last stop of a ride. `read()` reports the meter's amount, and returns the
- * fields of the step about cash. ``isInCar``: the rider pays the driver, however the ride was ordered.
+ * Create the payment fields for a ride's last stop. `read()` reports the meter amount and returns the progress report's
+ * cash fields. Set `isInCar` if the rider pays the driver directly, regardless of how the ride was ordered.
  * @param {RouteStop} stop
  */
 export function paymentFields(stop, isInCar) {
@@ -85,7 +85,7 @@ export function paymentFields(stop, isInCar) {
     return {
       cashMinorUnits: String(computeReceived()),
       shownCashMinorUnits: isPriced ? String(computeDue()) : undefined,
-      // The market needs a reason if its fare is higher than the phone knows.
+      // Always send a reason, because the market requires one if its fare is higher than the one on the phone.
       cashReason: reason.required ? reason.value : gettext("paid in the car"),
     };
   }

@@ -1,4 +1,4 @@
-// What a courier can do after a stop has failed: deliver after all, correct the address, return, or end the job.
+// The courier's options after a failed stop: retry the delivery, correct the address, return the goods or end the job.
 import { act, confirmAction } from "/assets/courier/offers.js";
 import { link, sync } from "/assets/courier/shift.js";
 import { askForProof, callLink, finish, GOODS_LEFT, jobName, reportStep } from "/assets/courier/stops.js";
@@ -22,7 +22,7 @@ import {
 /** @import { DescribedStop } from "/assets/courier/visits.js" */
 
 /**
- * Let the market change the route. The waiting reports go first.
+ * Flush the queued reports, then ask the market to change the route.
  * @param {RouteStop} stop
  * @param {"TRY_AGAIN" | "RETURN"} step
  */
@@ -33,13 +33,13 @@ async function reroute({ jobId, stopId }, step, place) {
 }
 
 /**
- * Make a second attempt the next stop. Without a network, record the attempt and the delivery together.
+ * Make a second attempt the next stop. Without a network, queue the attempt and the delivery together.
  * @param {DescribedStop} stop
  */
 async function deliver(stop) {
   const { job, collectMinorUnits } = stop;
   const due = cashAt(job, latestAttempt(job, stop));
-  // Only the market knows a cash fare once a follow-up has changed it.
+  // A follow-up can change a cash fare, and only the market can compute the new amount.
   if (!link.isAway || (job.paysCash && job.followUp)) {
     await reroute(stop, "TRY_AGAIN");
     return;
@@ -75,7 +75,7 @@ function end(stop) {
 }
 
 /**
- * Create the card of a stop that has failed.
+ * Create the card for a failed stop.
  * @param {RouteStop} missed
  */
 export function missedCard(missed) {
@@ -84,7 +84,7 @@ export function missedCard(missed) {
   const problem = errorLine();
   const attempt = latestAttempt(stop.job, stop);
   const canDeliverNow = isOpen(attempt) && !attempt.after;
-  // The market refuses a courier's further attempt. Without a network, they would learn that after taking the cash.
+  // The market won't let a courier add another attempt. Offline, they would find out only after taking the cash.
   const needsOperator = attempt.isChosen && !isOpen(attempt);
   const choices = {
     ...(!needsOperator && !canDeliverNow && { deliver }),

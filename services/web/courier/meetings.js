@@ -1,4 +1,4 @@
-// With whom the courier exchanges goods after a handover.
+// Notices that tell the courier who to exchange goods with after a handover.
 import { el } from "/assets/shared/elements.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 
@@ -12,7 +12,7 @@ function sentenceOf({ gives, colleagueName: name = gettext("another courier") },
 }
 
 /**
- * Return [key, version, create] of a notice for each colleague and place.
+ * Return one notice per colleague and place, as [key, version, create].
  * @param {api.GetCourierResponse} response
  */
 export function meetingNotices({ meetings = [] }) {

@@ -1,4 +1,4 @@
-// What the market asks a courier: offers, changes of jobs, and reservations.
+// Cards that ask the courier for an answer: offers, job changes and reservations.
 import { call } from "/assets/courier/outbox.js";
 import { closeOldMaps, destinationName, offerMap, pickupName, roughPlaceName } from "/assets/courier/places.js";
 import { isHourly, now, reasons, sync } from "/assets/courier/shift.js";
@@ -22,7 +22,7 @@ import { currencyOf, minorUnits, money, moneyOf, sum } from "/assets/shared/mone
 import { dropoffOf, duePickupOf, isOpen, isRide, routeOf, stopName } from "/assets/shared/stops.js";
 
 /**
- * Make a call that cannot wait for a connection, and read the resulting state.
+ * Make an RPC immediately, bypassing the outbox, then refresh the state.
  * @template {api.MethodOf<"CourierService">} M
  * @param {M} method
  * @param {api.Request<`CourierService/${M}`>} request
@@ -35,7 +35,7 @@ export async function act(method, request) {
   }
 }
 
-/** Ask before an action that cannot be undone. ``control``: a field that the action needs. */
+/** Ask for confirmation before an irreversible action. `control` is an optional input that the action needs. */
 export function confirmAction(title, sentence, work, control = null) {
   const problem = errorLine();
   const onsubmit = attempting(problem, async () => {
@@ -49,11 +49,11 @@ export function confirmAction(title, sentence, work, control = null) {
   );
 }
 
-/** Return the pay for a job as text. Work by the hour has none. */
+/** Format a job's pay. Return an empty string if it is zero or the courier is paid by the hour. */
 const payText = (amount) => (isHourly() || !minorUnits(amount?.minorUnits) ? "" : moneyOf(amount));
 
 /**
- * Create the line that says how much of an offer's pay is surge, if any is.
+ * Create a line that shows how much of an offer's pay is surge, or return null if there is no surge.
  * @param {api.Offer} offer
  */
 function surgeLine({ pay, surgeMinorUnits }) {
@@ -82,7 +82,7 @@ function handBack(offerId) {
 }
 
 /**
- * Create the buttons that decline and accept an offer or a change. ``problem``: the line for errors.
+ * Create the accept and decline buttons for an offer or a change. Errors are shown in `problem`.
  * @param {api.Offer & Pick<api.JobChange, "jobId" | "changeId">} offer
  */
 export function answers({ offerId, jobId, changeId, assigned }, problem) {
@@ -102,7 +102,7 @@ export function answers({ offerId, jobId, changeId, assigned }, problem) {
   );
 }
 
-/** Fill in the countdowns, and the reasons of offers, which arrive later. The buttons around them stay in place. */
+/** Update the countdowns and fill in offer explanations as they arrive, without re-rendering the buttons. */
 export function updateQuestions() {
   closeOldMaps();
   for (const reason of document.querySelectorAll("[data-offer]:empty"))
@@ -136,8 +136,8 @@ function stopStep(stop, ...details) {
 }
 
 /**
- * Return the seconds from a job's pickup to its drop-off. The plan has them for this courier's vehicle; the job has
- * those of its price.
+ * Return a job's pickup-to-drop-off time in seconds. Prefer the plan's times, which reflect this courier's vehicle,
+ * to the duration that the job was priced with.
  * @param {api.OfferedJob} job
  * @param {api.PlanStop[]} plan
  */
@@ -173,7 +173,7 @@ function offeredJob(job, isAlone, plan = []) {
 }
 
 /**
- * Create the summary of a tour: its shop, and all its doors as one step.
+ * Create a tour summary with two steps: the shop, and all the drop-offs combined.
  * @param {api.Offer} offer
  */
 function offeredTour({ jobs, plan, tourDistanceMetres }) {
@@ -218,7 +218,7 @@ const question = (title, until, amount, ...content) =>
   );
 
 /**
- * Create the answers for a card. They come before its details, so that a long card keeps them away from the bottom of
+ * Create a card's answer buttons. They go above the details, so that a long card doesn't push them to the bottom of
  * the screen.
  */
 function answersInCard(subject) {
@@ -227,7 +227,7 @@ function answersInCard(subject) {
 }
 
 /**
- * ``hasAnswers``: the card has its own buttons.
+ * Create the card for an offer. If `hasAnswers` is set, the card includes its own answer buttons.
  * @param {api.Offer} offer
  */
 export function offerCard(offer, hasAnswers) {
@@ -290,7 +290,7 @@ export function changeCard({ number, kind, change }, hasAnswers) {
 export function reservationOfferCard(offer) {
   const [job] = offer.jobs;
   const time = shortTime(job.pickupAfter ?? offer.makeTime);
-  // There can be many of these offers, so each opens its map only on request.
+  // There can be many reservation offers, so each map is created on demand.
   const showMap = button(gettext("Show on the map"), () => showMap.replaceWith(offerMap([job])), { icon: "pin" });
   return question(
     isRide(job) ? gettext("Reserve a ride for {time}?", { time }) : gettext("Reserve a job for {time}?", { time }),
@@ -307,7 +307,7 @@ export function reservationOfferCard(offer) {
 export const needsConfirmation = (job) => job.reservation.state === "RESERVATION_STATE_CONFIRMING";
 
 /**
- * ``isBrief``: leave space for the next stop, whose buttons are at the bottom of the screen.
+ * Create a reservation's card. `isBrief` leaves room for the next stop, whose buttons are at the bottom of the screen.
  * @param {api.Job} job
  */
 export function reservationCard(job, isBrief = false) {

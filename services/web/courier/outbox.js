@@ -1,40 +1,40 @@
-// What the phone keeps in IndexedDB: the reports and positions that wait for the server, and the last known state.
+// The offline outbox. IndexedDB stores the reports and positions queued for the server, and the last known state.
 import { ask, requestId } from "/assets/shared/calls.js";
 import { timestamp } from "/assets/shared/formats.js";
 
-// Enough for a photo at 100 kbit/s, and for any other call.
+// Request timeouts: one long enough to upload a photo at 100 kbit/s, and one for all other RPCs.
 const PHOTO_MS = 180_000;
 const CALL_MS = 20_000;
-// A batch of this many positions fits into one request.
+// The maximum number of positions per request.
 const BATCH = 500;
 const MIN_POSITIONS = 20;
-// Other jobs wait this long for an entry that is being sent.
+// How long an in-flight entry may block the entries of other jobs.
 const PATIENCE_MS = 10_000;
-// The pause before a stuck entry is sent again. It doubles each time, up to the longest one.
+// The backoff before retrying a stuck entry. It doubles after each failure, up to the maximum.
 const FIRST_PAUSE_MS = 4000;
 const MAX_PAUSE_MS = 120_000;
-// The codes with which the market itself refuses a request for good. After any other error, the entry stays.
+// Error codes that mean the market has permanently rejected a request. After any other error, the entry stays queued.
 const FINAL = ["invalid_argument", "failed_precondition", "not_found", "already_exists", "permission_denied"];
 const STORE = "records";
 const STATE = "state";
 
 /**
- * The entries, which leave in order for each job. Each has `positions`, or a `method` and its `request`.
+ * The queued entries, which are sent in order per job. Each has either `positions`, or a `method` and a `request`.
  *
- * `isSent`: the server has carried it out. It stays until the page has read the resulting state, and its request id
- * makes a repetition harmless. `hasWrongCode`: it waits for the right code, and holds up the later entries about its
- * `jobId`. `tapTime`: when the courier began or ended a shift or a break, in seconds by the server's clock.
+ * `isSent` means that the server has applied the entry. It is kept until the page has read the resulting state, and its
+ * request ID makes a resend idempotent. `hasWrongCode` means that it is waiting for the right code, which blocks later
+ * entries with the same `jobId`. `tapTime` is when the courier started or ended a shift or break, in server seconds.
  */
 export let entries = [];
 /**
- * The entries that fail although the server responds to other calls. Each has the HTTP `status` (none if the transfer
- * broke off), its `pauseMs` and the `retryTime`.
+ * Entries that keep failing even though other requests succeed. Each maps to its HTTP `status` (absent if the transfer
+ * was interrupted), `pauseMs` and `retryTime`.
  */
 export const stuck = new WeakMap();
 const sending = new Set();
-// How many positions leave in one request. It shrinks if a proxy refuses that many.
+// The current number of positions per request. It is reduced after failures, in case a proxy rejects large requests.
 let positionsAtOnce = BATCH;
-// An overloaded server asks the page to keep its positions until this time, by performance.now().
+// When overloaded, the server asks the page to buffer positions until this time, on the performance.now() clock.
 let nextUploadTime = 0;
 let database;
 let courierId;
@@ -56,7 +56,7 @@ const write = (change) =>
 
 const keep = (entry) => write((store) => store.put(entry, entry.key));
 
-/** Load what the phone keeps for a courier of a market. Resolves to the state that `saveState` got last, if any. */
+/** Open a courier's outbox for a market. Resolve to the state last passed to `saveState`, if any. */
 export async function open(market, id) {
   const opening = indexedDB.open(`courier ${market} ${id}`);
   opening.onupgradeneeded = () => opening.result.createObjectStore(STORE);
@@ -68,7 +68,7 @@ export async function open(market, id) {
   return state;
 }
 
-/** Keep the state, and in the same transaction remove the entries whose effect it contains. */
+/** Save the state, and remove the `settled` entries that it already reflects in the same transaction. */
 export function saveState(state, settled = []) {
   entries = entries.filter((entry) => !settled.includes(entry));
   return write((store) => {
@@ -85,7 +85,7 @@ function remove(removed) {
 }
 
 /**
- * Call a method of CourierService now.
+ * Call a CourierService method immediately, without queueing.
  * @template {api.MethodOf<"CourierService">} M
  * @param {M} method
  * @param {api.Request<`CourierService/${M}`>} request
@@ -98,11 +98,11 @@ export const call = (method, request = {}) =>
     AbortSignal.timeout(method === "AddProof" ? PHOTO_MS : CALL_MS),
   );
 
-/** The reason in the ErrorInfo of a failed call. */
+/** Return the reason code from a failed RPC's ErrorInfo. */
 export const reasonOf = (problem) => problem.details?.find(({ type }) => type === "google.rpc.ErrorInfo")?.debug.reason;
 
 /**
- * A method that can wait in the outbox. Those of other services than CourierService have their full name.
+ * A method that can be queued in the outbox. Methods outside CourierService use their fully qualified name.
  * @typedef {api.MethodOf<"CourierService"> | "PayService/AddExpense" | "RatingService/RateJob"} Method
  */
 /**
@@ -111,7 +111,7 @@ export const reasonOf = (problem) => problem.details?.find(({ type }) => type ==
  */
 
 /**
- * Keep a call until the server has it. ``about``: more fields of the entry. Throws if the phone has no space.
+ * Queue an RPC until the server has received it. `about` adds fields to the entry. Throws if storage is full.
  * @template {Method} M
  * @param {M} method
  * @param {Request<M>} request
@@ -128,8 +128,8 @@ export async function add(method, request, about = {}) {
 }
 
 /**
- * Keep a position with the present time. Positions and reports leave in their order, because the server checks each
- * report against them.
+ * Queue a position with the current time. Positions and reports are sent in order, because the server checks each
+ * report against the positions.
  */
 export function addPosition({ latitude, longitude, accuracy }) {
   const last = entries.at(-1);
@@ -139,14 +139,14 @@ export function addPosition({ latitude, longitude, accuracy }) {
   return keep(entries.at(-1));
 }
 
-/** Return whether there is a reason to send now. Reports never wait, and take the positions before them along. */
+/** Return whether anything is due for upload. Reports are always due, and flush the positions queued before them. */
 export const isDue = () => entries.some(({ positions }) => !positions || performance.now() >= nextUploadTime);
 
 /** @returns {api.LocationBatch} */
 function batchOf(positions) {
   const start = Math.min(...positions.map(({ time }) => time));
   const now = Date.now();
-  // Without a time, a position counts as now, whatever the phone's clock shows.
+  // Omit the times of fresh positions. The server then treats them as current, even if the phone's clock is wrong.
   const times =
     now - start < 1000
       ? {}
@@ -160,7 +160,7 @@ function batchOf(positions) {
   };
 }
 
-/** Send a report again with another code. It keeps its time. */
+/** Requeue a report with a corrected code, keeping its original time. */
 export function correctCode(entry, code) {
   Object.assign(entry, {
     hasWrongCode: false,
@@ -169,7 +169,7 @@ export function correctCode(entry, code) {
   return keep(entry);
 }
 
-/** End the pause of a stuck entry. ``content``: another image for a proof. The reports after it keep their times. */
+/** Cancel a stuck entry's backoff. `content` optionally replaces a proof's image. Later reports keep their times. */
 export async function retry(entry, content) {
   if (!stuck.has(entry)) return;
   stuck.get(entry).retryTime = 0;
@@ -178,19 +178,19 @@ export async function retry(entry, content) {
   await keep(entry);
 }
 
-/** Remove a report, and the later ones about its job. */
+/** Remove a report, along with any later reports for the same job. */
 export function discard(entry) {
   if (entry.method === "ChooseNextStop") return remove([entry]); // no report depends on it
   return remove(entries.filter(({ key, jobId }) => key >= entry.key && jobId === entry.jobId));
 }
 
 /**
- * Return the courier's work, as the response of GetCourier.
+ * Fetch the courier's current work with GetCourier.
  * @returns {Promise<api.GetCourierResponse>}
  */
 export const readWork = () =>
   call("GetCourier").catch((problem) => {
-    if (problem.code === "not_found") return {}; // never online yet
+    if (problem.code === "not_found") return {}; // the courier has never been online
     throw problem;
   });
 
@@ -213,7 +213,7 @@ async function deliver(entry) {
   stuck.delete(entry);
 }
 
-/** Return whether the market has refused an entry for good. If it cannot use an image, another one can replace it. */
+/** Return whether the market has permanently rejected an entry. An invalid image isn't final, as it can be replaced. */
 const isFinal = ({ method }, { code }) =>
   FINAL.includes(code) && !(method === "AddProof" && code === "invalid_argument");
 
@@ -223,17 +223,17 @@ function postpone(entry, { status }) {
   if (entry.positions) positionsAtOnce = Math.max(Math.floor(positionsAtOnce / 2), MIN_POSITIONS);
 }
 
-/** Send an entry, and keep or drop it if that fails. Throws if all entries must wait. */
+/** Send an entry, and keep or drop it on failure. Throws if the failure affects the whole queue. */
 async function attempt(entry, refused, hasFailed = stuck.has(entry)) {
   try {
     await deliver(entry);
   } catch (problem) {
     const reason = reasonOf(problem);
     if (reason === "TOO_MANY_CODES") return;
-    // A limit on positions passes soon, and the server needs them to believe the reports.
+    // Rate limits on positions are short-lived, and the server needs the positions to verify the reports.
     if (entry.positions && problem.status === 429) throw problem;
     if (!isFinal(entry, problem)) {
-      await readWork(); // if this small call fails too, the cause is not the entry
+      await readWork(); // if this small request also fails, the entry is not to blame
       return hasFailed ? postpone(entry, problem) : attempt(entry, refused, true);
     }
     stuck.delete(entry);
@@ -243,20 +243,20 @@ async function attempt(entry, refused, hasFailed = stuck.has(entry)) {
   }
 }
 
-/** Return whether an entry must wait: for a code, a response or a pause, or for an earlier entry about its job. */
+/** Return whether an entry is blocked: by a wrong code, an in-flight request, a backoff or an earlier entry. */
 function isHeld(entry) {
   if (entry.hasWrongCode || sending.has(entry) || stuck.get(entry)?.retryTime > performance.now()) return true;
   const earlier = entries.filter(({ key, isSent }) => key < entry.key && !isSent);
   if (entry.positions) return earlier.some(({ positions }) => positions);
-  // Taps keep their order. The end of the shift would take a job whose pickup the server does not know yet.
+  // Shift and break taps stay in order. GoOffline waits for all job reports, or it could release a collected job.
   const waitsFor = ({ jobId, tapTime }) =>
     jobId ? jobId === entry.jobId || entry.method === "GoOffline" : tapTime && entry.tapTime;
   return earlier.some(waitsFor);
 }
 
 /**
- * Send the entries in order, except those that must wait. ``refused(entry, problem)``: runs for a report that the market
- * refuses. Throws if the server cannot be reached.
+ * Send the entries in order, skipping blocked ones. `refused(entry, problem)` is called for each report that the market
+ * rejects. Throws if the server is unreachable.
  */
 export async function flush(refused) {
   for (const entry of [...entries]) {
@@ -268,6 +268,6 @@ export async function flush(refused) {
         setTimeout(resolve, PATIENCE_MS);
       }),
     ]);
-    if (sending.has(entry)) await readWork(); // on a dead connection, the rest keeps its order
+    if (sending.has(entry)) await readWork(); // throws on a dead connection, so the remaining entries stay in order
   }
 }

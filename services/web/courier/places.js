@@ -1,11 +1,11 @@
-// Where an offered job begins and ends: in words, and on a small map. Both use only the offer's rounded positions.
+// Shows where an offered job starts and ends, as text and on a small map, using only the offer's rounded positions.
 import { state } from "/assets/courier/shift.js";
 import { colour, el } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 import { collection, coordinates, feature, StreetMap } from "/assets/shared/map.js";
 import { addressAt } from "/assets/shared/stops.js";
 
-// Clockwise. Each has the words for a stop, seen from the pickup, and those for the pickup, seen from the courier.
+// Clockwise from north. Each entry describes a stop relative to the pickup, then the pickup relative to the courier.
 const DIRECTIONS = {
   DIRECTION_NORTH: [
     (km) => gettext("about {km} km north of the pickup", { km }),
@@ -35,16 +35,16 @@ const DIRECTIONS = {
   ],
 };
 const METRES_PER_DEGREE = 111_195;
-// A pickup is rounded to about 100 m, so a nearer one has no direction.
+// Pickups are rounded to about 100 m, so no direction is shown within this distance.
 const NEAR_M = 200;
-// A circle of this radius holds the area of a RoughPlace.
+// The radius of a circle that covers a RoughPlace's area.
 const AREA_RADIUS_M = 1400;
 const CIRCLE_POINTS = 48;
 
 const ownPosition = () => state.work.livePosition?.position;
 const metresPerDegreeEast = (latitude) => METRES_PER_DEGREE * Math.cos((latitude * Math.PI) / 180);
 
-/** Return how far east and north a position is from a nearby one. */
+/** Return the [east, north] offset between two nearby positions, in metres. */
 function offsetMetres(from, to) {
   const [[fromLongitude, fromLatitude], [longitude, latitude]] = [from, to].map(coordinates);
   const east = (longitude - fromLongitude) * metresPerDegreeEast(latitude);
@@ -55,7 +55,7 @@ function offsetMetres(from, to) {
 /** Return the straight-line distance between two nearby positions. */
 export const metresBetween = (from, to) => Math.hypot(...offsetMetres(from, to));
 
-// --- words
+// --- text
 
 /** @param {api.RoughPlace} place */
 export function roughPlaceName({ zone, direction, distanceKm }) {
@@ -72,7 +72,7 @@ function pickupDirection(pickup) {
 }
 
 /**
- * Create a text that the name of a rounded position replaces, if the market finds one. The offer does not wait for it.
+ * Show placeholder text, and replace it if reverse geocoding finds a name. The lookup doesn't delay the offer.
  * @param {api.Position} position
  * @param {(address: api.Address) => string} read
  */
@@ -85,23 +85,23 @@ function namedLater(text, position, read) {
 }
 
 /**
- * Name the pickup by its label, or else by its street or its direction.
+ * Return the pickup's label, falling back to its street or its direction.
  * @param {api.OfferedJob} job
  */
 export const pickupName = ({ pickup: { label, position } }) =>
   label || namedLater(pickupDirection(position), position, ({ place }) => place.label);
 
 /**
- * Name the drop-off of a ride by its district and city, or else by ``text``.
+ * Return `text` for a ride's drop-off, followed by the district and city once they are known.
  * @param {api.OfferedJob} job
  */
 export const destinationName = ({ roughStops }, text) =>
   roughStops ? namedLater(text, roughStops.at(-1).centre, ({ area }) => area && `${text}: ${area}`) : text;
 
-// --- the map
+// --- map
 
 /**
- * Return the outline of the area of a stop.
+ * Return the outline of a stop's approximate area.
  * @param {api.RoughPlace} place
  */
 function outlineOf({ centre }) {
@@ -118,7 +118,7 @@ function outlineOf({ centre }) {
 /** @type {Set<StreetMap>} */
 const maps = new Set();
 
-/** Free the maps of the offers that have left the page. A browser can hold only a few. */
+/** Dispose of the maps of offers that are no longer on the page, because browsers allow only a few at a time. */
 export function closeOldMaps() {
   for (const map of maps) {
     if (map.gl.getContainer().isConnected) continue;
@@ -128,7 +128,7 @@ export function closeOldMaps() {
 }
 
 /**
- * Create a map with the courier, the pickups, and the areas of the later stops.
+ * Create a map that shows the courier, the pickups and the approximate areas of the later stops.
  * @param {api.OfferedJob[]} jobs
  */
 export function offerMap(jobs) {

@@ -1,5 +1,5 @@
-// Fields for the proofs of a stop. Each has an `element` for a form, and `read()`, which returns a code or an image in
-// base64.
+// Input fields for proofs at a stop. Each has an `element` to put in a form, and a `read()` function that returns a
+// code or a base64 image.
 import { button, el, field, icon } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
@@ -8,7 +8,7 @@ const MIN_SIDE = 320;
 const QUALITY = 0.75;
 const base64Of = (canvas, type) => canvas.toDataURL(type, QUALITY).split(",")[1];
 
-/** Return an image in base64 with half the width and height, but still large enough to recognise. */
+/** Scale a base64 image to half its width and height, but keep it large enough to recognise. */
 export async function smaller(content) {
   const image = await createImageBitmap(new Blob([Uint8Array.from(atob(content), (byte) => byte.charCodeAt(0))]));
   const scale = Math.min(1, Math.max(0.5, MIN_SIDE / Math.max(image.width, image.height)));
@@ -34,8 +34,8 @@ export function codeField() {
 }
 
 /**
- * A copy on a canvas is smaller than the camera's file, and lacks its metadata, such as the position. ``read`` is empty
- * without a photo.
+ * Create a photo field. Redrawing the photo on a canvas shrinks it and strips metadata such as the GPS position.
+ * `read()` returns an empty string if an optional photo was not taken.
  */
 export function photoField(isRequired = true) {
   const canvas = el("canvas", { class: "photo", role: "img", "aria-label": gettext("Your photo"), hidden: true });
@@ -73,7 +73,7 @@ export function photoField(isRequired = true) {
   };
 }
 
-/** People who cannot draw type their name, which the picture then shows. */
+/** Create a signature pad. People who cannot draw can type their name instead, which is rendered into the image. */
 export function signatureField() {
   const canvas = el("canvas", {
     class: "signature",

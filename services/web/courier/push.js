@@ -1,4 +1,4 @@
-// Alerts that reach a locked phone, by Web Push. The service worker shows them.
+// Web Push alerts, which reach the courier even when the phone is locked. The service worker displays them.
 import { ask, inMarket } from "/assets/shared/calls.js";
 import { $, attempting, button, el, errorLine, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
@@ -14,7 +14,7 @@ const isWanted = () => localStorage.getItem(WANTED) === courierId && Notificatio
 /** @param {Partial<api.SetPushSubscriptionRequest>} request */
 const tell = (request) => ask("CourierService/SetPushSubscription", { courierId, ...request });
 
-/** Subscribe with the market's key, and give the subscription to the server. */
+/** Subscribe with the market's public key, and register the subscription with the server. */
 async function subscribe(test = false) {
   const { pushManager } = await navigator.serviceWorker.ready;
   const { publicKey } = await ask("CourierService/GetPushKey", { courierId });
@@ -32,7 +32,7 @@ async function subscribe(test = false) {
   });
 }
 
-/** End the subscription in the browser, so that the next person on this phone gets no alerts of this one. */
+/** Unsubscribe in the browser, so that the phone's next user doesn't receive this courier's alerts. */
 export async function unsubscribe() {
   localStorage.removeItem(WANTED);
   const registration = await navigator.serviceWorker?.getRegistration();
@@ -82,7 +82,7 @@ function draw(isOn) {
   $("push").replaceChildren(...parts.filter(Boolean), problem);
 }
 
-/** Keep the server's subscription as the browser has it, and remove the alerts that the page now replaces. */
+/** Sync the browser's subscription to the server, and close any notifications now that the page is visible. */
 async function renew() {
   if (document.hidden || !localStorage.getItem(WANTED)) return;
   if (!isWanted()) return turnOff();
@@ -93,7 +93,7 @@ async function renew() {
 export function startAlerts(id) {
   courierId = id;
   draw(isSupported && isWanted());
-  const tryRenew = () => renew().catch(() => {}); // without a network, the last subscription stays
+  const tryRenew = () => renew().catch(() => {}); // without a network, the existing subscription is kept
   document.addEventListener("visibilitychange", tryRenew);
   setInterval(tryRenew, RENEW_MS);
   tryRenew();

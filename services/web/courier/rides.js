@@ -1,4 +1,4 @@
-// What only a ride has on the phone: the rider, the wait for them, tolls, and the rating afterwards.
+// Ride-specific parts of the courier's page: rider details, the pickup wait, tolls and the rating afterwards.
 import { confirmAction } from "/assets/courier/offers.js";
 import { courierId, now, report, state, updateRide, usesMeter } from "/assets/courier/shift.js";
 import { describeLoad } from "/assets/shared/amounts.js";
@@ -25,7 +25,7 @@ const expensesFact = ({ expenses }) => [
 // --- during the ride
 
 /**
- * Return the facts of a stop of a ride, as `factList` takes them.
+ * Return the `factList` rows for a ride's stop.
  * @param {DescribedStop} stop
  */
 export function rideFacts({ job, name, cash }) {
@@ -34,7 +34,7 @@ export function rideFacts({ job, name, cash }) {
   const fare = cashAt(job, job.stops.at(-1));
   const hasTaximeter = usesMeter(job);
   const amount = hasTaximeter ? gettext("by the taximeter, about {amount}", { amount: moneyOf(fare) }) : moneyOf(fare);
-  // At the last stop, the card has a notice about a fixed fare.
+  // At the last stop, the card already shows a fixed fare in a notice.
   const hasNotice = cash && !hasTaximeter;
   return [
     [gettext("Rider"), rider],
@@ -46,7 +46,7 @@ export function rideFacts({ job, name, cash }) {
 }
 
 /**
- * Create the line about the wait at a pickup, which `updateWaits` fills.
+ * Create the pickup wait timer, which `updateWaits` fills in.
  * @param {DescribedStop} stop
  */
 export const waitLine = ({ jobId, arriveTime }) =>
@@ -64,7 +64,7 @@ function waitSentences({ freeEndTime, noShowTime }) {
   return [freeEndTime !== noShowTime && free, noShowTime && noShow];
 }
 
-/** Let the waits tick. The buttons around them stay in place. */
+/** Update the pickup wait timers without re-rendering the surrounding buttons. */
 export function updateWaits() {
   for (const line of document.querySelectorAll("[data-arrival]")) {
     const waited = span(Math.max(0, Math.floor(now() - epoch(line.dataset.arrival))));
@@ -90,7 +90,7 @@ function askForExpense(ride) {
       kind: /** @type {api.ExpenseKind} */ (kind.value),
       minorUnits: minorUnitsOf(amount.value, currency),
     };
-    // Without a network, the market's refusal would come after the rider has paid.
+    // Check the limit locally. Without a network, the market's rejection would arrive after the rider has paid.
     const limit = limits.find((row) => row.kind === expense.kind).mostMinorUnits;
     const left = minorUnits(limit) - totalOf(expenses.filter((other) => other.kind === expense.kind));
     if (!minorUnits(expense.minorUnits) || minorUnits(expense.minorUnits) > left)
@@ -114,7 +114,7 @@ function askForExpense(ride) {
 }
 
 /**
- * Create the button that adds an expense, if the market refunds any.
+ * Create the button for adding an expense, or return null if the market doesn't reimburse expenses.
  * @param {Ride} ride
  */
 export const expenseButton = (ride) =>
@@ -140,7 +140,7 @@ function askForRating(ride) {
 }
 
 /**
- * Create the card of a ride that has just ended.
+ * Create the card for a ride that has just ended.
  * @param {Ride} ride
  */
 export function endedRideCard(ride) {

@@ -1,11 +1,11 @@
-// The stops of the jobs that the courier has reserved for today and for tomorrow, in order and with times.
+// The courier's itinerary of reserved jobs for today and tomorrow, with the stops in order and their expected times.
 import { el } from "/assets/shared/elements.js";
 import { epoch, moment } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { PICKUP, stopName, stopOf } from "/assets/shared/stops.js";
 
 /**
- * Return the visits of a run's reserved jobs. Stops of one purpose that follow each other at one place are one visit.
+ * Return the visits for an itinerary's reserved jobs, merging consecutive stops with the same purpose and place.
  * @param {api.GetRunResponse} run
  * @param {api.Job[]} reservedJobs
  */

@@ -1,13 +1,13 @@
-// Open the courier's page without a network. With one, the page and its files always come from the server.
-// Show push alerts, also while the page is closed.
+// Serves the courier's page from the cache when offline. Otherwise, the page and its assets always come from the
+// server. Also shows push alerts, even while the page is closed.
 const PAGE = "/courier";
 const CACHE = "courier";
 const PATIENCE_MS = 5000;
 const TRANSLATIONS = ["/assets/messages.fr.json", "/assets/messages.de.json"];
-// The windows that got the stored page. They get the stored files too, so that versions do not mix.
+// The windows that were served the cached page. They get cached assets too, so that versions are never mixed.
 const withStoredPage = new Set();
 
-/** Store the page with all files that it names. The cache gets all of them or none. */
+/** Atomically cache the page and every asset that it references. */
 async function store() {
   const page = await (await fetch(PAGE)).text();
   const files = [...page.matchAll(/"(\/assets\/[^"]+)"/g)].map(([, path]) => path);
@@ -41,14 +41,14 @@ addEventListener("fetch", (event) => {
   else if (pathname.startsWith("/assets/")) event.respondWith(openFile(event));
 });
 
-// Browsers end a subscription whose messages show nothing, so an alert also appears while the page is open.
+// Browsers revoke subscriptions that receive silent pushes, so show the alert even while the page is open.
 addEventListener("push", (event) => {
   const { kind, title, url } = event.data.json();
   const options = { tag: kind, renotify: true, data: url, icon: "/assets/courier/icon.png", vibrate: [250, 100, 250] };
   event.waitUntil(registration.showNotification(title, options));
 });
 
-/** Bring the page to the front. A second window would take over from the first. */
+/** Focus the page if it is already open, because a second window would take over from the first. Otherwise, open it. */
 async function showPage(url) {
   const windows = await clients.matchAll({ type: "window", includeUncontrolled: true });
   const open = windows.find((client) => client.url.split("#")[0] === url);

@@ -1,5 +1,5 @@
-// The courier's work as the page shows it: the server's last state, the reports that wait on top of it, and notices.
-// GetCourier is the one source of that state. The stream says when to call it again, and brings the notices.
+// The courier page's state: the latest server state with queued reports applied on top, plus notices. GetCourier is
+// the single source of truth. The stream only signals when to refetch it, and delivers the notices.
 import { describeChange } from "/assets/courier/changes.js";
 import { deviceTime, isSimulated } from "/assets/courier/device.js";
 import * as outbox from "/assets/courier/outbox.js";
@@ -37,7 +37,7 @@ import { witness } from "/assets/shared/witness.js";
 /** @typedef {api.JobStop & { job: api.Job, jobId: string, key: string }} RouteStop */
 /** @typedef {Pick<api.Job, "jobId" | "number" | "expenses"> & { endedAt?: number, isRated?: boolean }} Ride */
 
-// A stream that a change of the network has cut looks like a quiet one, so the page renews it.
+// A stream that was cut by a network change looks the same as an idle one, so reopen it at this interval.
 const STREAM_MS = 120_000;
 const MAX_RETRY_MS = 8000;
 const EXPLANATION_MS = 5000;
@@ -46,26 +46,26 @@ const RUN_S = 300;
 // Notices that share a topic and arrive within this many seconds are treated as the result of one action.
 const SAME_ACTION_S = 30;
 const SHIFT_ENDINGS = ["INTERVENTION_KIND_END_SHIFT", "INTERVENTION_KIND_HAND_OVER_ROUTE"];
-// The market takes the expenses of a job for this long after its end.
+// How long after a job ends the market still accepts expenses for it.
 const AFTER_RIDE_S = 1800;
-// Raise it when the page can no longer read the work that an earlier version has kept on the phone.
+// Increment this when the page can no longer read the state that earlier versions stored on the phone.
 const FORMAT = 2;
-// Without the id of a stop, these steps are about the first stop, and the others about the last one.
+// If a report has no stop ID, these steps apply to the first stop and all others to the last.
 const PICKUP_STEPS = ["PROGRESS_STEP_ARRIVED", "PROGRESS_STEP_PICKED_UP"];
 
 /**
- * `work`: the response of GetCourier. `behindMs`: how far the phone's clock is behind the server's.
+ * `work` is the GetCourier response. `behindMs` is how far the phone's clock lags behind the server's.
  */
 export const state = {
   /** @type {api.GetCourierResponse} */
   work: null,
   policy: null,
   earnings: null,
-  /** The cash that the courier holds after a shift, in minor units. */
+  /** The cash that the courier still has after a shift, in minor units. */
   cash: 0,
-  /** @type {api.GetRunResponse[]} The runs of today and of tomorrow, if the courier has reserved jobs. */
+  /** @type {api.GetRunResponse[]} Today's and tomorrow's itineraries, if the courier has reserved jobs. */
   runs: [],
-  /** @type {Ride[]} The rides whose rider is in the car, and those that have just ended. */
+  /** @type {Ride[]} Rides with the rider on board, and rides that have just ended. */
   rides: [],
   notices: [],
   behindMs: 0,
@@ -73,22 +73,22 @@ export const state = {
   lastReceived: "0",
 };
 /**
- * `isAway`: the last attempt to reach the server has failed. `status`: the HTTP status of that failure, if a response
- * came. `isElsewhere`: another phone or window has taken over.
+ * The connection state. `isAway` means that the last attempt to reach the server failed, and `status` is its HTTP
+ * status if there was a response. `isElsewhere` means that another phone or window has taken over.
  */
 export const link = { isAway: false, status: 0, hasStream: false, isElsewhere: false };
 export let courierId;
 let changed;
 let isConnected = false;
 let closeStream = () => {};
-// The ids of jobs that the stream has reported as cancelled, and the explanations of open offers by id.
+// The IDs of jobs that the stream has reported as cancelled, and the explanations of open offers by offer ID.
 const cancelled = new Set();
 export const reasons = new Map();
 
-/** The server's time in seconds since the Unix epoch. */
+/** Return the server's time in seconds since the Unix epoch. */
 export const now = () => (Date.now() + state.behindMs) / 1000;
 
-/** Load what the phone keeps. ``redraw()``: runs after each change. */
+/** Load the state stored on the phone. `redraw()` is called after every change. */
 export async function load(id, redraw) {
   [courierId, changed] = [id, redraw];
   Object.assign(state, await outbox.open(marketInAddress(), id));
@@ -97,19 +97,19 @@ export async function load(id, redraw) {
   if (state.policy) useTimeZone(state.policy.timeZone);
 }
 
-/** Remove the jobs and notices from the phone. Reports stay, and leave when their courier signs in again. */
+/** Clear the jobs and notices from the phone. Queued reports are kept, and sent when their courier signs in again. */
 export function forget() {
   Object.assign(state, { work: null, earnings: null, cash: 0, runs: [], rides: [], notices: [] });
   return outbox.saveState(state);
 }
 
-// --- the state with the waiting reports
+// --- state with queued reports applied
 
 export const isOnShift = () => (state.work?.courier?.state ?? "COURIER_STATE_OFFLINE") !== "COURIER_STATE_OFFLINE";
 
 /**
- * Return the shift as the waiting taps leave it. `isEnding`: it ends with the last job. `paidS`: the paid time before
- * `paidSince`, which is 0 while no time is paid. `breakStart`: 0 without a break. Times are in seconds.
+ * Return the shift with queued taps applied. `isEnding` means that it ends after the last job. `paidS` is the paid time
+ * before `paidSince`, which is 0 during unpaid time. `breakStart` is 0 unless on a break. Times are in seconds.
  */
 function withTaps() {
   const { closing, onlineTime, breakStartTime, breaks } = state.work?.courier ?? {};
@@ -140,7 +140,7 @@ export const isClosing = () => withTaps().isEnding;
 export const isOnline = () => withTaps().isOn && (!isClosing() || jobsAboard().length > 0);
 
 /**
- * Add an expense that waits on the phone to a job. A rider who pays in the car refunds it there.
+ * Apply a queued expense to a job. If the rider pays in the car, it is also added to the cash due.
  * @param {api.Job} job
  * @param {api.Expense} expense
  */
@@ -151,7 +151,7 @@ function addExpense(job, { kind, minorUnits: amount }) {
 }
 
 /**
- * Return a copy of a job with the `effect` of each waiting report: "arrives", "ends stop" or "ends job".
+ * Return a copy of a job with each queued report's `effect` applied: "arrives", "ends stop" or "ends job".
  * @param {api.Job} known
  */
 function withReports(known) {
@@ -165,7 +165,7 @@ function withReports(known) {
 }
 
 /**
- * Add the effect of a waiting report to a job, in place.
+ * Apply a queued report's effect to a job, mutating the job.
  * @param {api.Job & { hasEnded?: boolean }} job
  * @param {api.Progress} progress
  */
@@ -175,7 +175,7 @@ function addStep(job, { stop: stopId, step, occurredTime, nobodyThere, goodsLeft
     stop.arriveTime = occurredTime ?? timestamp(now());
     return;
   }
-  // The market decides how a job with goods aboard goes on. Only a failure at a door marks its stop.
+  // The market decides what happens next to a job with goods on board, so only a failure at a door marks the stop.
   const hasFailed = step === "PROGRESS_STEP_FAILED";
   const keepsGoods = hasFailed && hasGoodsAboard(job) && !goodsLeft;
   if (keepsGoods && (!stopId || stop.purpose === RETURN)) return;
@@ -186,7 +186,7 @@ function addStep(job, { stop: stopId, step, occurredTime, nobodyThere, goodsLeft
 }
 
 /**
- * Return whether the driver enters the taximeter's amount for a job. A flat fare has no base, and a free ride no fare.
+ * Return whether the driver must enter a taximeter amount. Flat fares (no base line) and free rides don't need one.
  * @param {api.Job} job
  */
 export const usesMeter = ({ kind, fare, hasAgreedFare }) =>
@@ -205,13 +205,13 @@ export const jobsAboard = () => openJobs().filter((job) => job.state === "JOB_ST
  */
 const inJob = (job, stop) => ({ ...stop, job, jobId: job.jobId, key: `${job.jobId} ${stop.stopId}` });
 
-/** Return the stops that the courier could not serve and can try again, in the form of openStops. */
+/** Return the failed stops that the courier can retry, in the same format as openStops. */
 export const missed = () =>
   openJobs()
     .filter(({ followUp }) => followUp?.calledOffBy !== "ACTOR_OPERATOR")
     .flatMap((job) => missedStops(job).map((stop) => inJob(job, stop)));
 
-/** Return the stops that are left, in order, as JobStop with `job`, `jobId` and `key`. */
+/** Return the remaining stops in order, each as a JobStop extended with `job`, `jobId` and `key`. */
 export function openStops() {
   const open = openJobs().flatMap((job) => job.stops.filter(isOpen).map((stop) => inJob(job, stop)));
   const stops = (state.work?.courier?.plan ?? []).flatMap(({ jobId, stopId }) =>
@@ -219,14 +219,14 @@ export function openStops() {
   );
   for (const { chosenKeys } of outbox.entries.filter(({ method }) => method === "ChooseNextStop"))
     stops.sort((a, b) => chosenKeys.includes(b.key) - chosenKeys.includes(a.key));
-  // At the end of a shift, the jobs that are not picked up return to the queue.
+  // When a shift ends, jobs that haven't been picked up go back to the queue.
   const returned = hasLeft() ? stops.filter(({ purpose }) => purpose === PICKUP).map(({ jobId }) => jobId) : [];
   return stops.filter(({ jobId }) => !returned.includes(jobId));
 }
 
 const isRecent = ({ endedAt }) => now() < endedAt + AFTER_RIDE_S;
 
-/** Remember the rides in progress, and when they end: the server's state has no job that has ended. */
+/** Track rides in progress and record when they end, because the server's state omits finished jobs. */
 function noteRides() {
   const jobs = openJobs();
   const ended = state.rides
@@ -239,11 +239,11 @@ function noteRides() {
   ];
 }
 
-/** Return the rides that have just ended, the newest first. */
+/** Return the rides that have just ended, newest first. */
 export const endedRides = () => state.rides.filter(isRecent);
 
 /**
- * Change what the phone remembers of a ride that has ended.
+ * Update the locally stored record of a ride.
  * @param {Partial<Ride>} change
  */
 export async function updateRide(jobId, change) {
@@ -255,8 +255,8 @@ export async function updateRide(jobId, change) {
 // --- notices
 
 /**
- * Show a text until the courier closes it. ``tone``: as for a badge. ``decisionId``: the decision that it is about, if
- * any. ``jobIds`` and ``cause`` are its topics, by which it joins the group of other notices about the same action.
+ * Show a notice until the courier dismisses it. `tone` is a badge tone, and `decisionId` is the related decision, if
+ * any. `jobIds` and `cause` are the topics used to group it with other notices about the same action.
  */
 function notify(text, tone = "info", { decisionId = "", jobIds = [], cause = "" } = {}) {
   const topics = [...jobIds, cause].filter(Boolean);
@@ -276,7 +276,7 @@ export async function dismiss(...texts) {
 }
 
 /**
- * Return the decision in the page's language, or undefined.
+ * Fetch a decision's explanation in the page's language, or resolve to undefined on failure.
  * @returns {Promise<api.Decision | undefined>}
  */
 const explained = (decisionId) =>
@@ -286,7 +286,7 @@ const explained = (decisionId) =>
   );
 
 /**
- * Return the topics of a decision's notice. An operator's action on several jobs has a decision for each of them.
+ * Return the topics for a decision's notice. An intervention on several jobs produces one decision per job.
  * @param {api.Decision} decision
  */
 function topicsOf({ jobId, intervention }) {
@@ -300,10 +300,10 @@ function topicsOf({ jobId, intervention }) {
 async function showNotice({ text, decisionId, device, waitingReportJobId, jobId = waitingReportJobId }) {
   if (device?.trouble === "DEVICE_TROUBLE_OTHER_PHONE")
     notify(gettext("Another phone was connected for you. If it is not yours, call an operator."), "warn");
-  if (device) return; // GetCourier says whether the position is too old
-  // A notice about a review or a rating says something else than its decision.
+  if (device) return; // GetCourier already reports a stale position
+  // A review or rating notice keeps its own text, which differs from its decision's sentence.
   const decision = decisionId ? await explained(decisionId) : undefined;
-  // The card of an assignment already says who chose the courier.
+  // The assignment card already shows who chose the courier.
   if (isHourly() && decision?.intervention?.mode === "ASSIGNMENT_MODE_OFFER") return;
   if (jobId) await loadNumbers([jobId]);
   const job = jobNumber(jobId);
@@ -311,13 +311,13 @@ async function showNotice({ text, decisionId, device, waitingReportJobId, jobId 
     ? gettext("Your report about job {job} waits for the desk, because the job had changed or left you.", { job })
     : text;
   const sentence = decision && !decision.review && !decision.rating ? decision.sentence : plain;
-  if (sentence.startsWith("A client has changed one of your jobs.")) return; // showChanges says what has changed
-  if (sentence === "You are offline now.") return; // showLosses says it, unless the courier has asked for it
+  if (sentence.startsWith("A client has changed one of your jobs.")) return; // showChanges describes the change
+  if (sentence === "You are offline now.") return; // showLosses reports this, unless the courier chose to go offline
   const readable = sentence.replace(/ To [^.]*call ContestDecision\.$/, "");
   notify(readable, "info", waitingReportJobId ? {} : { decisionId, ...topicsOf(decision ?? { jobId }) });
 }
 
-/** Return whether the present or last shift is paid by the hour. */
+/** Return whether the current or most recent shift is paid by the hour. */
 export const isHourly = () => Boolean(state.work.paidByHour);
 
 /** @param {api.OfferClosed} closed */
@@ -350,7 +350,7 @@ function lossOf(job) {
 }
 
 /**
- * Remember that a job is cancelled. If GetCourier was faster than the stream, correct the notice of its loss.
+ * Record that a job was cancelled. If GetCourier saw it disappear before the stream did, correct the earlier notice.
  * @param {api.Job} job
  */
 function noteCancelled(job) {
@@ -360,7 +360,7 @@ function noteCancelled(job) {
 }
 
 /**
- * Say what the courier has lost without asking for it. ``sent``: their reports since the last state.
+ * Notify the courier if a job or their shift was taken from them. `sent` lists their reports since the previous state.
  * @param {api.GetCourierResponse} work
  */
 function showLosses(work, sent) {
@@ -391,7 +391,7 @@ function showChanges({ jobs = [], reservedJobs = [] }) {
 }
 
 function showRefusal({ hasWrongCode, label, method }, problem) {
-  if (hasWrongCode || method === "GoOffline") return; // the shift has ended or is ending, as the courier wants
+  if (hasWrongCode || method === "GoOffline") return; // the shift has ended or is ending anyway, as requested
   if (method === "ChooseNextStop") return notify(`${label}: ${problem.message}`, "warn");
   notify(
     gettext("The server refused your report “{report}”: {reason}. If you did this work, call an operator.", {
@@ -403,15 +403,15 @@ function showRefusal({ hasWrongCode, label, method }, problem) {
   return outbox.saveState(state);
 }
 
-// --- the server
+// --- server sync
 
 let earningsAfter = "";
-// Before each new stream, the server may have stopped, and its log may have changed.
+// Counts stream connections, because the server may have restarted with a different log between two of them.
 let welcomes = 0;
-// In a large market, the time over which the fleet reconnects after an outage.
+// In a large market, the window over which couriers stagger their reconnections after an outage.
 let reconnectWindowMs = 0;
 
-/** Read today's earnings if they may have changed. */
+/** Fetch today's earnings if they may have changed. */
 async function readEarnings() {
   const date = localDate(now());
   const { jobsCompleted, shiftPayMinorUnits, state: phase } = state.work.courier ?? {};
@@ -436,7 +436,7 @@ async function readEarnings() {
 
 let runsAfter = "";
 
-/** Read the runs if the courier's work has changed, or their times are old. */
+/** Fetch the itineraries if the courier's work has changed or their times are stale. */
 async function readRuns() {
   const { reservedJobs = [], courier } = state.work;
   const jobs = reservedJobs.map(({ jobId, sequence }) => [jobId, sequence]);
@@ -448,7 +448,7 @@ async function readRuns() {
   changed();
 }
 
-/** Return the paid seconds of the running shift and of the others that began today. */
+/** Return the paid seconds of the current shift, plus those of other shifts that started today. */
 export function workedToday() {
   const { paidS, paidSince } = withTaps();
   return (state.workedS ?? 0) + Math.max(paidS + now() - (paidSince || now()), 0);
@@ -456,7 +456,7 @@ export function workedToday() {
 
 let policyDate = "";
 
-/** Read what the page needs of the policy, when it opens and once a day. */
+/** Fetch the policy settings that the page needs, on startup and then once a day. */
 async function readPolicy() {
   if (policyDate === localDate(now())) return;
   const { capacities = [], fares, timeZone, jobs, payments, expenses, ratings } = await loadMarket();
@@ -495,7 +495,7 @@ async function readState() {
         }
       });
   }
-  readEarnings().catch(() => {}); // the next turn tries again
+  readEarnings().catch(() => {}); // the next sync retries
   readRuns().catch(() => {});
 }
 
@@ -510,8 +510,8 @@ let running = Promise.resolve();
 let next = null;
 
 /**
- * Send what waits, then read the state. One turn runs at a time, so that a state never misses a report that has left
- * the outbox.
+ * Flush the outbox, then refresh the state. Syncs run one at a time, so that the state always reflects every report
+ * that has been removed from the outbox.
  */
 export function sync() {
   const turn = async () => {
@@ -537,7 +537,7 @@ export function sync() {
 }
 
 /**
- * Keep a report, show its effect at once, and send it when possible. Arguments as for outbox.add.
+ * Queue a report, show its effect immediately, and send it when possible. Takes the same arguments as outbox.add.
  * @template {outbox.Method} M
  * @param {M} method
  * @param {outbox.Request<M>} request
@@ -551,7 +551,7 @@ export async function report(method, request, about) {
 }
 
 /**
- * Keep a tap for a shift or a break like a report. ``build(occurredTime)``: returns its request.
+ * Queue a shift or break tap in the same way as a report. `build(occurredTime)` returns the request.
  * @template {"GoOnline" | "SetBreak" | "GoOffline"} M
  * @param {M} method
  * @param {(occurredTime: string) => outbox.Request<M>} build
@@ -560,7 +560,7 @@ export async function report(method, request, about) {
 export const tap = (method, build, label) => report(method, build(deviceTime()), { tapTime: now(), label });
 
 /**
- * Move the stops of a visit to the front of the plan.
+ * Move a visit's stops to the front of the plan.
  * @param {RouteStop[]} visit
  */
 export const chooseNext = (visit) =>
@@ -591,7 +591,7 @@ async function receive({ number, welcome, notice, offerClosed, job }) {
   sync();
 }
 
-/** Stay connected until another phone or window takes over. Call it once the courier is signed in. */
+/** Stay connected until another phone or window takes over. Call this after the courier has signed in. */
 export async function connect() {
   isConnected = true;
   sync();

@@ -1,4 +1,4 @@
-// The stops of the courier's route: what they show, and the reports about them.
+// Cards and progress reports for the stops on the courier's route.
 import { deviceTime, navigationTo, place } from "/assets/courier/device.js";
 import { paymentFields, reprice } from "/assets/courier/fare.js";
 import * as outbox from "/assets/courier/outbox.js";
@@ -35,13 +35,13 @@ const PROOFS = {
   [PHOTO]: [gettext("a photo"), photoField],
   PROOF_KIND_SIGNATURE: [gettext("a signature"), signatureField],
 };
-// The fields of a report that is about no single stop.
+// The fields for a report that applies to the whole job rather than one stop.
 const WHOLE_JOB = { stop: 0 };
 export const GOODS_LEFT = { ...WHOLE_JOB, goodsLeft: true };
-// The [step, label] of the report of an arrival.
+// The [step, label] for an arrival report.
 const ARRIVAL = ["ARRIVED", gettext("Arrived")];
 
-// The keys of the pickups that the courier has unticked in the list of a visit.
+// The keys of the pickups that the courier has unticked in a visit's checklist.
 const notReady = new Set();
 
 /** @param {RouteStop} stop */
@@ -67,7 +67,7 @@ const cashNotice = ({ cash }) =>
 // --- reports
 
 /**
- * Report a step that happens now at these stops. ``effect``: what it does to the route; see withReports.
+ * Report a step at each of these stops, at the current time. `effect` is how it changes the route; see withReports.
  * @param {RouteStop[]} stops
  * @param {string[]} stepAndLabel
  * @param {string} [effect]
@@ -102,14 +102,14 @@ const addProof = (stop, kind, content) =>
 const ending = ({ isLast }) => (isLast ? "ends job" : "ends stop");
 
 /**
- * The fields of a report that the courier took the cash that the page shows, or none if it shows none.
+ * Return the report fields stating that the courier took the displayed cash amount, or 0 if none is displayed.
  * @param {api.Money} [cash]
  * @returns {Partial<api.Progress>}
  */
 const shownCash = (cash) => ({ cashMinorUnits: cash?.minorUnits ?? "0", shownCashMinorUnits: cash?.minorUnits ?? "0" });
 
 /**
- * Create a button that opens the fields for an amount and its reason. `read()` returns them for a report, if open.
+ * Create a button that reveals inputs for a cash amount and a reason. `read()` returns their report fields, if shown.
  * @param {RouteStop} stop
  */
 function otherCash({ job }, label, opened = () => {}) {
@@ -144,7 +144,7 @@ const tickedOf = (visit) => visit.filter(({ key }) => visit.length === 1 || !not
 /** @param {DescribedStop} stop */
 const isPlain = ({ proof, cash, job, isLast }) => !proof && !cash && !(isLast && usesMeter(job));
 
-/** Return the text of the button that ends a visit. It says how many pickups one tap reports. */
+/** Return the label of the button that completes a visit, including how many pickups a tap will report. */
 export function endLabel(visit) {
   const count = tickedOf(visit).filter(isPlain).length;
   if (visit.length === 1 || !count) return visit[0].end[1];
@@ -154,7 +154,7 @@ export function endLabel(visit) {
 }
 
 /**
- * Report the end of the ticked stops that need no proof and no cash. If there are none, ask for those of the first one.
+ * Complete the ticked stops that need neither proof nor cash. If there are none, prompt for the first ticked stop.
  */
 async function askToFinish(visit) {
   const ticked = tickedOf(visit);
@@ -166,7 +166,7 @@ async function askToFinish(visit) {
 }
 
 /**
- * Ask for the proof and the cash of a stop. ``done(proof, cash)``: reports its end.
+ * Prompt for a stop's proof and cash, then call `done(proof, cash)` to report its completion.
  * @param {DescribedStop} stop
  */
 export function askForProof(stop, done) {
@@ -192,7 +192,7 @@ export function askForProof(stop, done) {
   );
 }
 
-/** Ask for the payment and the proof at the last stop of a ride, as the market has priced it now, and report its end. */
+/** Prompt for payment and proof at a ride's last stop, using the latest fare, then report its completion. */
 function askForFare(jobId, isInCar = false) {
   const stop = described(openStops().findLast((other) => other.jobId === jobId));
   const proof = stop.proof ? PROOFS[stop.proof][1]() : null;
@@ -227,7 +227,7 @@ function askToEndHere(stop) {
 }
 
 /**
- * Create the buttons for a ride that does not end as it was ordered.
+ * Create the buttons for ending a ride differently from how it was ordered.
  * @param {DescribedStop} stop
  */
 function otherEndings(stop) {
@@ -241,7 +241,7 @@ function otherEndings(stop) {
 }
 
 /**
- * Return the failures that a courier can report at a pickup, as failuresAt does.
+ * Return the failures that a courier can report at a pickup, in the same format as failuresAt.
  * @param {DescribedStop} stop
  */
 function failuresAtPickup(stop) {
@@ -268,8 +268,7 @@ function failuresAtPickup(stop) {
 }
 
 /**
- * Return the failures that a courier can report at a stop: [label, consequence, step, effect, more fields of the
- * report].
+ * Return the failures that a courier can report at a stop, as [label, consequence, step, effect, extra report fields].
  * @param {DescribedStop} stop
  */
 function failuresAt(stop) {
@@ -328,7 +327,7 @@ function askForFailure(stop) {
     if (more?.goodsLeft && !reason.value.trim()) throw new Error(gettext("Write where the goods are."));
     const content = await photo?.read();
     if (content) await addProof(stop, PHOTO, content);
-    // Only its reason tells a refusal from another failure.
+    // The reason is the only thing that distinguishes refused goods from other failures.
     const text = [label === REFUSED && label, reason.value].filter(Boolean).join(": ").slice(0, reason.maxLength);
     await reportStep([stop], [step, label], effect, { reason: text, ...cash.read(), ...more });
     dialog.close();
@@ -377,7 +376,7 @@ function askForFailedJob(visit) {
 }
 
 /**
- * Create the buttons of a visit. ``problem``: the line for errors.
+ * Create the buttons for a visit. Errors are shown in `problem`.
  * @param {DescribedStop[]} visit
  */
 export function visitControls(visit, problem) {
@@ -432,7 +431,7 @@ function factsOf(stop) {
 }
 
 /**
- * Create the card of a visit. It shows once what all its stops share, and the rest in a row for each job.
+ * Create the card for a visit. Details that all its stops share appear once, and the rest appear in one row per job.
  * @param {DescribedStop[]} visit
  */
 export function visitCard(visit) {
@@ -442,7 +441,7 @@ export function visitCard(visit) {
   const instructions = shared(({ details }) => details?.instructions);
   const phone = shared(phoneOf);
   const goods = isAlone && goodsOf(stop);
-  // The amounts of several jobs stay in their rows, where nobody takes them for the total.
+  // With several jobs, quantities stay in each job's row, so that they aren't mistaken for totals.
   const isOwn = (name) => !isAlone && [gettext("Goods"), gettext("Party"), gettext("Fare to collect")].includes(name);
   const facts = factsOf(stop).map(([name]) => [
     name,
@@ -496,7 +495,7 @@ export function visitCard(visit) {
 }
 
 /**
- * The name and the address of a visit, with a warning if the map lacks the house.
+ * Create a visit's name and address heading, with a warning if its position is only approximate.
  * @param {DescribedStop[]} visit
  */
 function headingOf(visit) {
@@ -530,8 +529,8 @@ function stopButtons({ place, details, job }, phone) {
 }
 
 /**
- * ``choose()``: makes it the next visit. Absent if an earlier stop of its job is open. The plan's times are as old as
- * the last offer, so it shows none of them.
+ * Create the list item for a later visit. `choose()` makes it the next visit, and is null if its job has an earlier
+ * open stop. Planned times aren't shown, because they date from the last offer.
  * @param {DescribedStop[]} visit
  */
 export function laterVisit(visit, choose) {
@@ -560,7 +559,7 @@ export function laterVisit(visit, choose) {
   );
 }
 
-/** Create the card of a report whose code the server has refused. */
+/** Create the card for a report whose code the server rejected. */
 export function wrongCodeCard({ key, label, phone }) {
   const code = codeField();
   const problem = errorLine();

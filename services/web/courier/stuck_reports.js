@@ -1,4 +1,4 @@
-// The card of a report that does not reach the market although the phone is connected: the cause, and what to do.
+// The card for a report that keeps failing even though the phone is online. It shows the cause and what to do.
 import { confirmAction } from "/assets/courier/offers.js";
 import * as outbox from "/assets/courier/outbox.js";
 import { photoField, smaller } from "/assets/courier/proofs.js";
@@ -12,7 +12,7 @@ function causeOf(report, { status }) {
   return gettext("The transfer of “{report}” keeps breaking off.", { report });
 }
 
-/** Create the card of an entry in `outbox.stuck`. */
+/** Create the card for an entry in `outbox.stuck`. */
 export function stuckCard(entry) {
   const problem = errorLine();
   const send = async (content) => {

@@ -1,4 +1,4 @@
-// The section in which a courier connects an app that sends positions in the background.
+// The section where a courier sets up a tracking app that sends positions in the background.
 import { copyField } from "/assets/shared/elements.js";
 import { keySection } from "/assets/shared/keys.js";
 import { gettext } from "/assets/shared/language.js";

@@ -1,11 +1,11 @@
-// The courier's route as data: the facts about each stop, and the grouping of stops into visits.
+// The data model for the courier's route: derived properties of each stop, and the grouping of stops into visits.
 import { gettext } from "/assets/shared/language.js";
 import { BETWEEN, cashAt, DROPOFF, HANDOVER, isRide, PICKUP, RETURN, stopName } from "/assets/shared/stops.js";
 
 /** @import { RouteStop } from "/assets/courier/shift.js" */
 /** @typedef {ReturnType<typeof described>} DescribedStop */
 
-// The [step, label] of the report that ends a stop, by its purpose.
+// The [step, label] for the report that completes a stop, keyed by stop purpose.
 const ENDS = {
   [PICKUP]: ["PICKED_UP", gettext("Picked up")],
   [BETWEEN]: ["COMPLETED", gettext("Stop done")],
@@ -18,7 +18,7 @@ const RIDE_ENDS = {
 };
 
 /**
- * Return a stop of openStops with its `name`, its `cash`, the report of its `end`, and the times that count now.
+ * Extend a stop from openStops with its `name`, `cash` due, completion report (`end`) and effective time window.
  * @param {RouteStop} stop
  */
 export function described(stop) {
@@ -40,7 +40,7 @@ export function described(stop) {
 }
 
 /**
- * Group open stops into visits: consecutive pickups or handovers at one position, or one other stop.
+ * Group open stops into visits. Consecutive pickups or handovers at one position share a visit; other stops don't.
  * @param {RouteStop[]} stops
  */
 export function visitsOf(stops) {

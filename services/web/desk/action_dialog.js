@@ -1,5 +1,5 @@
-// The confirmation of an intervention: its fields, what will happen, and its reason. A click on a usual reason
-// confirms.
+// The confirmation dialog for an intervention, with its fields, a preview of its effects and the reason. Clicking a
+// preset reason confirms immediately.
 import { board, nameOf, numberOf } from "/assets/desk/board.js";
 import { showChanges } from "/assets/desk/changes.js";
 import { ask, requestId } from "/assets/shared/calls.js";
@@ -36,7 +36,7 @@ export function openAction(action, about) {
   const problem = errorLine();
   const effects = el("ul", { class: "effects" }, action.effect && el("li", {}, action.effect));
   const reason = el("input", { maxlength: 400, autocomplete: "off" });
-  // accepted: the constraints that the preview has named, which the confirmation accepts.
+  // `accepted` lists the constraint violations found by the preview, which the operator accepts by confirming.
   let id = requestId();
   let accepted = [];
   let previews = 0;
@@ -67,14 +67,14 @@ export function openAction(action, about) {
     for (const control of confirmations) control.disabled = !isPossible;
   }
 
-  /** Show what would happen. Constraints that an operator may accept are shown as an effect. */
+  /** Preview the action. Constraint violations that an operator may accept are listed as effects. */
   async function preview() {
     const own = ++previews;
     accepted = [];
     if (!form.checkValidity()) {
       effects.replaceChildren();
       allow(true);
-      return; // a confirmation then points at the field
+      return; // confirming will highlight the invalid field
     }
     try {
       let { results, warnings } = await inBatch("preview", true);
@@ -119,7 +119,7 @@ export function openAction(action, about) {
     }
     /** @type {api.InterventionResult[]} */
     const results = action.method
-      ? await ask(`OperationsService/${action.method}`, request(text)).then(() => [{}]) // a refusal throws
+      ? await ask(`OperationsService/${action.method}`, request(text)).then(() => [{}]) // throws if rejected
       : (await inBatch(text, false)).results;
     const refused = results.filter((result) => result.error).map((result) => refusal(result, results.length > 1));
     if (refused.length === results.length) {

@@ -1,5 +1,5 @@
-// The fields that some interventions need besides the reason. Each function returns the controls, and their values for
-// the request.
+// The extra fields that some interventions need besides a reason. Each function returns the form controls and a
+// function that reads their values for the request.
 import { knownCouriers, nameOf, numberOf } from "/assets/desk/board.js";
 import { typedAmount } from "/assets/month/amounts.js";
 import { placeField } from "/assets/orders/fields.js";
@@ -22,7 +22,7 @@ import { AMOUNT, market, minorUnits, minorUnitsOf, sum } from "/assets/shared/mo
 import { dropoffOf, isOpen, missedStops, returnSentence, routeOf, stopName } from "/assets/shared/stops.js";
 
 /**
- * @typedef {object} About The subject of an action, as its panel knows it.
+ * @typedef {object} About The subject of an action, as provided by its panel.
  * @property {string} [title]
  * @property {api.Job[]} [jobs]
  * @property {api.Job[]} [recentJobs]
@@ -87,7 +87,7 @@ const referenceField = (input) =>
   field(gettext("Reference"), input, gettext("The number of the payment, invoice or receipt. Do not write names."));
 
 /**
- * The account, the direction and the amount of a payment. ``release``: nobody pays it.
+ * Create the fields for a payment's account, direction and amount. If `release` is set, the amount is written off.
  * @param {About} about
  * @returns {Fields<api.SettleAccountRequest>}
  */
@@ -119,7 +119,7 @@ export function settlement({ account: { accounts }, title }, release) {
 }
 
 /**
- * The cash that a courier hands in: all that they hold, unless the operator counts another amount.
+ * Create the fields for cash that a courier hands in. The amount defaults to all the cash they have.
  * @param {About} about
  * @returns {Fields<api.SettleAccountRequest>}
  */
@@ -137,7 +137,7 @@ export function cashHandedIn({ balance }) {
   };
 }
 
-/** The limits of a client: their names by field. */
+/** The labels for a client's limits, keyed by field name. */
 export const LIMITS = {
   openJobs: gettext("open jobs"),
   openQuotes: gettext("open quotes"),
@@ -147,7 +147,7 @@ export const LIMITS = {
 };
 
 /**
- * The limits that the operator changes. The others stay, also those that follow the policy.
+ * Create the fields for a client's limits. Only edited limits are sent, so the rest keep their own or policy values.
  * @param {About} about
  * @returns {Fields<api.SetClientLimitsRequest>}
  */
@@ -203,11 +203,11 @@ export function notice() {
   };
 }
 
-// The value of the option that lets the operator type an id. No id has a space.
+// The value of the option for typing in an ID. It can't collide with a real ID, because IDs never contain spaces.
 const OTHER = " ";
 
 /**
- * A courier: the candidates with their added time, the other couriers of the list, or any other by id.
+ * Create a courier picker: candidates with their added time, then other known couriers, then an option to type an ID.
  * @param {Omit<About, "jobs"> & { jobs?: (api.Job | api.Courier)[] }} about
  */
 function courierChoice({ courier, jobs: [job] = [courier], courierId = "", candidates = [] }) {
@@ -234,7 +234,7 @@ function courierChoice({ courier, jobs: [job] = [courier], courierId = "", candi
     [OTHER, gettext("another courier")],
   ]);
   if (courierId) select.value = courierId;
-  // Only a candidate is known to have enough seats, so no other driver is preselected.
+  // Only candidates are known to have enough seats, so don't preselect any other driver.
   else if (!added.size && job && "kind" in job && job.kind === "JOB_KIND_RIDE") select.value = "";
   show();
   return {
@@ -307,7 +307,7 @@ const stopChoice = (stops) =>
   );
 
 /**
- * The stop at which the courier tries again. ``where``: the field for its new address, if it gets one.
+ * Create the field for choosing the stop to retry. `where` is an optional field for its new address.
  * @param {About} about
  * @returns {Fields}
  */
@@ -336,7 +336,7 @@ export function returnPlace({ jobs: [job] }) {
 }
 
 /**
- * The cash that the courier really took at a stop of an ended job.
+ * Create the fields for correcting the cash that the courier took at one of a finished job's stops.
  * @param {About} about
  * @returns {Fields}
  */
@@ -359,7 +359,7 @@ export function correctedCash({ jobs: [job] }) {
 }
 
 /**
- * The final fare of a ride. The form proposes what the rider paid in the car, if that is another amount.
+ * Create the field for a ride's final fare, prefilled with what the rider paid in the car if that differs.
  * @param {About} about
  * @returns {Fields}
  */
@@ -383,7 +383,7 @@ export function correctedFare({ jobs: [job] }) {
 }
 
 /**
- * A further charge to the client, and the part of it for a courier who is paid by the job.
+ * Create the fields for an extra charge to the client, including the courier's share if they are paid per job.
  * @param {About} about
  * @returns {Fields}
  */
@@ -408,7 +408,7 @@ export function goodsPlace() {
 }
 
 /**
- * The step that the courier has done: the whole job, the pickup, or the next stop between.
+ * Create the fields for a step that the courier has completed: the whole job, the pickup or the next intermediate stop.
  * @param {About} about
  * @returns {Fields}
  */
@@ -461,7 +461,7 @@ export function completion({ jobs: [job] }) {
 }
 
 /**
- * When new jobs are accepted again: in an hour, unless the operator changes it.
+ * Create the field for when job intake resumes. It defaults to one hour from now.
  * @returns {Fields<api.PauseIntakeRequest>}
  */
 export function pause() {
@@ -479,8 +479,8 @@ export function pause() {
 }
 
 /**
- * The documents that the operator has checked. The form begins with those of the courier, and those that the policy
- * requires.
+ * Create the fields for the documents that the operator has checked. The form is prefilled with the courier's existing
+ * documents and any others that the policy requires.
  * @param {About} about
  * @returns {Fields<api.AdmitCourierRequest>}
  */
@@ -517,7 +517,7 @@ export function documents({ admission }) {
   }
 
   for (const courierDocument of admission?.documents ?? []) add(courierDocument);
-  addRequired().catch(() => {}); // the server names missing documents
+  addRequired().catch(() => {}); // the server reports any missing documents anyway
   const read = (row) => {
     const [kind, reference, day] = [...row.querySelectorAll("input")].map(({ value }) => value);
     return { kind: kindOf(kind), reference: reference.trim(), ...(day && { expireTime: timestamp(typedDayEnd(day)) }) };

@@ -1,4 +1,4 @@
-// What an operator can do to jobs, couriers, clients, accounts and zones, and the usual reasons.
+// The actions that an operator can take on jobs, couriers, clients, accounts and zones, with their preset reasons.
 
 import { openAction } from "/assets/desk/action_dialog.js";
 import {
@@ -42,7 +42,7 @@ const WAITING = ["QUEUED", "OFFERED"];
 const OPEN = ["SCHEDULED", ...WAITING, ...TAKEN, "PICKED_UP"];
 const ENDED = ["COMPLETED", "CANCELLED", "FAILED"];
 
-/** The states of jobs that wait for a courier, as the server names them. */
+/** The states of jobs that are waiting for a courier, as API enum names. */
 export const WITHOUT_COURIER = ["SCHEDULED", ...WAITING].map(
   (state) => /** @type {api.JobState} */ (`JOB_STATE_${state}`),
 );
@@ -62,7 +62,7 @@ const oneIn = (states) => (about) => about.jobs.length === 1 && someIn(states)(a
 const isMissed = ({ jobs }) => jobs.length === 1 && missedStops(jobs[0]).length > 0;
 const canReturn = (about) => isMissed(about) && hasOnlyFollowUps(about.jobs[0]);
 
-/** Whether ListCandidates compares couriers for a job. */
+/** Return whether ListCandidates can compare couriers for a job. */
 export const hasCandidates = (job) => oneIn([...WAITING, ...TAKEN])({ jobs: [job] });
 
 const CLIENT_ASKED = gettext("The client asked for it");
@@ -76,9 +76,9 @@ const NO_RECIPIENT = gettext("The recipient cannot be reached");
 const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent"), COURIER_ASKED];
 const CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
 
-// By kind of intervention: its name, when it is possible, the form's other fields, and the usual reasons. Those with a
-// method of their own concern one person or zone, and those with a form open it for one job.
-// The others go through Intervene, which has a preview.
+// Action tables are keyed by intervention kind. Each action has a name, a precondition, extra form fields and preset
+// reasons. An action with its own `method` applies to a single person, series or zone, and one with a `form` opens it
+// for a single job. The rest go through Intervene, which supports previews.
 /** @type {Record<string, Action>} */
 export const CHOICES_OF_COURIER = {
   ASSIGN_JOB: { name: gettext("Assign to a courier"), possible: someIn(WAITING), fields: assignment, reasons: CHOICE },
@@ -214,7 +214,7 @@ const JOB_ACTIONS = {
   },
 };
 const MAX_PRIMARY = 3;
-// The primary actions of a panel are the first of these that are possible. All other actions are under "More".
+// Primary actions in priority order. A panel shows the first few that are possible, and puts the rest under "More".
 const PROMINENT = [
   "TRY_AGAIN",
   "RETURN_GOODS",
@@ -232,7 +232,7 @@ const PROMINENT = [
   "RESUME_INTAKE",
   "PAUSE_INTAKE",
 ];
-// The actions that end a job or reverse its money.
+// The actions that end a job or reverse its payments.
 const DESTRUCTIVE = ["END_WITHOUT_RETURN", "CANCEL_JOB", "CANCEL_JOBS", "TAKE_BACK_DELIVERY"];
 /** @type {Record<string, Action>} */
 const SERIES_ACTIONS = {
@@ -354,7 +354,7 @@ const ZONE_ACTIONS = {
 };
 
 /**
- * Return the actions for a subject, and the fields that name it in a batch and in a single call.
+ * Return a subject's actions, and the request fields that identify it in a batch request and in a single request.
  * @param {About} about
  */
 function actionsOf({ series, tour, jobs, courier, couriers, zone, client, account }) {
@@ -368,7 +368,7 @@ function actionsOf({ series, tour, jobs, courier, couriers, zone, client, accoun
   return [COURIER_ACTIONS, { courierIds: [courier.courierId] }, { courierId: courier.courierId }];
 }
 
-/** Return the actions that are possible now, each with the function that opens its dialog. */
+/** Return the currently possible actions, each with a function that opens its dialog. */
 function possibleActions(about, only = null) {
   const [actions, many, single] = actionsOf(about);
   return Object.entries(only ?? actions)
@@ -384,9 +384,9 @@ function possibleActions(about, only = null) {
 }
 
 /**
- * Return the buttons for a subject.
+ * Create the action buttons for a subject.
  *
- * ``about``: its `title`, and {jobs}, {tour, jobs}, {courier, admission, balance}, {couriers}, {client, status},
+ * `about` has a `title`, plus one of {jobs}, {tour, jobs}, {courier, admission, balance}, {couriers}, {client, status},
  * {account}, {series} or {zone, pause, waiting}.
  * @param {About} about
  */
@@ -398,8 +398,8 @@ const actionButton = ({ key, name, open }) =>
 /**
  * Create a panel's actions: up to three buttons, and a menu with the rest.
  *
- * ``primary`` and ``extras``: the panel's own buttons, outside and inside the menu. ``menuOnly``: a notice in the
- * panel already shows the primary actions.
+ * `primary` and `extras` are the panel's own buttons, shown outside and inside the menu respectively. Set `menuOnly` if
+ * a notice in the panel already shows the primary actions.
  * @param {About} about
  */
 export function panelActions(about, { primary = [], extras = [], menuOnly = false } = {}) {
@@ -414,7 +414,7 @@ export function panelActions(about, { primary = [], extras = [], menuOnly = fals
   const groups = [[...extras, ...others.map(actionButton)], destructive.map(actionButton)].filter(
     ({ length }) => length,
   );
-  // The panel loads again while somebody chooses.
+  // Keep the menu open if the panel reloads while the operator is using it.
   const isOpen = Boolean(document.querySelector("#actions details[open]"));
   return el(
     "div",
@@ -431,7 +431,7 @@ export function panelActions(about, { primary = [], extras = [], menuOnly = fals
 }
 
 /**
- * Return the courier of a series, and the buttons that change them.
+ * Create a badge for the courier that a series is pinned to, and the buttons to pin or unpin it.
  * @param {api.JobSeries} series
  */
 export const seriesPinParts = (series, title) => [
@@ -439,7 +439,7 @@ export const seriesPinParts = (series, title) => [
   ...actionButtons({ title, series }),
 ];
 
-/** Ask for the confirmation that the jobs of a proposal go to its courier. */
+/** Open the confirmation dialog for assigning a proposal's jobs to the proposed courier. */
 export async function giveProposed({ jobIds, courierId, name }) {
   if (jobIds.length === 1) return giveJob(jobIds[0], courierId);
   const { job } = await ask("JobService/GetJob", { jobId: jobIds[0] });
@@ -447,7 +447,7 @@ export async function giveProposed({ jobIds, courierId, name }) {
 }
 
 /**
- * Return the buttons that settle an item of the attention list. ``about``: its job.
+ * Create the buttons that resolve an attention item. `about` describes the item's job.
  * @param {About} about
  */
 export function settlingButtons(need, about) {
@@ -486,7 +486,7 @@ export function settlingButtons(need, about) {
   }
 }
 
-/** Ask for the confirmation that a job goes to a courier, in the way that its state allows. */
+/** Open the confirmation dialog for giving a job to a courier, using whichever action the job's state allows. */
 export async function giveJob(jobId, courierId) {
   try {
     const { job } = await ask("JobService/GetJob", { jobId });

@@ -1,18 +1,18 @@
-// The tab that the desk shows, and the job, person, zone or review that is chosen. The address names them:
+// The desk's current tab and selected job, person, zone or review. The selection is stored in the URL, as in
 // /?job=main-4x1.
 import { el } from "/assets/shared/elements.js";
 
 const KINDS = ["tab", "job", "jobs", "tour", "courier", "couriers", "client", "account", "zone", "review"];
 const listeners = [];
 
-/** Return {kind, id} of what the address names, or null. */
+/** Return the selection in the URL as {kind, id}, or null. */
 export function chosen() {
   const parameters = new URLSearchParams(location.search);
   const kind = KINDS.find((name) => parameters.get(name));
   return kind ? { kind, id: parameters.get(kind) } : null;
 }
 
-/** Return the id of what is chosen if it is of this kind, and else an empty text. */
+/** Return the selected ID if the selection is of this kind, or an empty string otherwise. */
 export const chosenId = (kind) => (chosen()?.kind === kind ? chosen().id : "");
 
 function addressOf(target) {
@@ -22,7 +22,7 @@ function addressOf(target) {
   return address.pathname + address.search;
 }
 
-/** Show something on this page; null for nothing. A click with a modifier key is left to the browser. */
+/** Select a target, or clear the selection with null. Clicks with a modifier key are left to the browser. */
 export function choose(target, event = null) {
   if (event?.ctrlKey || event?.metaKey || event?.shiftKey) return;
   event?.preventDefault();
@@ -30,14 +30,14 @@ export function choose(target, event = null) {
   for (const show of listeners) show(target);
 }
 
-/** Run ``show(target)`` now, and whenever the viewer chooses something or goes back. */
+/** Call `show(target)` now, and whenever the user changes the selection or navigates through the history. */
 export function onChoice(show) {
   listeners.push(show);
   addEventListener("popstate", () => show(chosen()));
   show(chosen());
 }
 
-/** Create a link that chooses something, and that others can open. */
+/** Create a shareable link that selects a target. */
 export function linkTo(kind, id, ...children) {
   return el("a", { href: addressOf({ kind, id }), onclick: (event) => choose({ kind, id }, event) }, ...children);
 }

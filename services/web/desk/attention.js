@@ -1,4 +1,4 @@
-// What needs attention: the state of the market in the bar, and the kinds of items that the job list shows first.
+// Attention items, which the job list shows first, and the market status in the top bar.
 
 import { setNeeds } from "/assets/desk/board.js";
 import { ask, hasDemoEnded } from "/assets/shared/calls.js";
@@ -7,7 +7,7 @@ import { capital, words } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { ring } from "/assets/shared/sound.js";
 
-// By kind of item: its name, what its subject is, and its tone.
+// The [name, subject type, tone] of each kind of attention item.
 const KINDS = {
   stale_rounds: [gettext("no matching rounds"), "", "bad"],
   quarantined: [gettext("set aside after an error"), "", "bad"],
@@ -48,14 +48,14 @@ const TITLE = document.title;
 const total = (counts) => Object.values(counts).reduce((all, count) => all + count, 0);
 
 /**
- * Return {name, tone, target} of an item. ``target``: what it is about, or null. An alert can name a job or a courier.
+ * Return an item's {name, tone, target}. `target` is its subject, or null. An alert can refer to a job or a courier.
  */
 export function describeNeed({ kind, subject, job, courier }) {
   const [name, about, tone] = KINDS[kind] ?? [words(kind), "", "warn"];
   return { name, tone, target: about ? { kind: about, id: subject } : namedBy(job, courier) };
 }
 
-/** Return the ids of the jobs that an item is about. A tour that is handed back has several. */
+/** Return the IDs of the jobs that an item refers to. A tour that was handed back has several. */
 export const jobsOf = ({ subject, jobIds }) => (jobIds.length ? jobIds : [subject]);
 
 function namedBy(job, courier) {
@@ -64,7 +64,7 @@ function namedBy(job, courier) {
   return null;
 }
 
-/** Return how the market is: [sentence, tone]. */
+/** Return the market's status as [sentence, tone]. */
 function stateOf({ jobs, couriers, accepting, attention }) {
   const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0);
   const count = total(attention);
@@ -81,7 +81,7 @@ function stateOf({ jobs, couriers, accepting, attention }) {
   ];
 }
 
-/** Show the state in the bar, and in the title of the page, which operators see from other tabs of the browser. */
+/** Show the status in the top bar and in the page title, which operators can see from other browser tabs. */
 function showState(sentence, tone, count = 0) {
   if ($("state").textContent !== sentence) $("state").textContent = sentence;
   $("state").className = `badge ${tone}`;
@@ -90,7 +90,7 @@ function showState(sentence, tone, count = 0) {
 
 export const showLostServer = () => showState(gettext("no data from the server"), "bad");
 
-/** Add the choice of a sound to the menu. The browser remembers it. */
+/** Add a sound toggle to the menu. The setting is saved in the browser. */
 export function offerSound() {
   const onchange = ({ target }) => {
     localStorage.deskSound = target.checked ? "on" : "";
@@ -100,7 +100,7 @@ export function offerSound() {
   $("who").before(el("label", { class: "check" }, box, gettext("Sound for new problems")));
 }
 
-// Longer than the server's longest interval between two overviews.
+// Longer than the server's maximum interval between overviews.
 const OUTAGE_MS = 12_000;
 const ALERTS_EVERY_MS = 5000;
 let lastHealthyMs = -Infinity;
@@ -127,7 +127,7 @@ export function watchAlertsInOutages() {
   }, ALERTS_EVERY_MS);
 }
 
-// The ids of the items in the last overview.
+// The IDs of the items in the previous overview.
 let announced = null;
 
 export function showAttention(overview) {

@@ -1,4 +1,4 @@
-// The board: jobs by state and couriers online, as OperationsService/WatchBoard streams them.
+// The board: jobs grouped by state and online couriers, streamed from OperationsService/WatchBoard.
 
 import { ask, RETRY_MS, stream } from "/assets/shared/calls.js";
 import { button, el } from "/assets/shared/elements.js";
@@ -16,7 +16,7 @@ const COLOURS = 10;
 const byName = new Intl.Collator(locale, { numeric: true }).compare;
 
 /**
- * ``jobs``: by id. ``needs``: the items that need attention. ``size``: the most jobs of a group, and the most couriers.
+ * `jobs` is keyed by ID, and `needs` lists the attention items. `size` caps the jobs per group, and the couriers.
  */
 export const board = {
   /** @type {api.JobGroup[]} */
@@ -36,9 +36,9 @@ export const board = {
 const listeners = [];
 let watching = null;
 let isWanted = false;
-// The ids of the people who are listed as couriers, online or not.
+// The IDs of everyone with a courier profile, whether online or not.
 let listed = [];
-// Couriers take colours in this order. Listed couriers come first, so that they keep theirs after a reload.
+// Colours are assigned to couriers in this order. Listed couriers come first, so that theirs survive a reload.
 let colourOrder = [];
 
 /** Return the name of a courier's colour in style.css. */
@@ -46,14 +46,14 @@ export const colourOf = (courierId) => `series-${Math.max(colourOrder.indexOf(co
 export const courierStyle = (courierId) => `--courier: var(--${colourOf(courierId)})`;
 
 /**
- * Remember the names in profiles.
+ * Cache the display names from these profiles.
  * @param {api.Profile[]} profiles
  */
 export const learnNames = (profiles) => {
   for (const { personId, displayName } of profiles) names.set(personId, displayName);
 };
 
-/** Ask for the names of those people that are not known yet. */
+/** Fetch the names of any of these people who aren't cached yet. */
 export const loadNames = (ids) =>
   Promise.all(
     [...new Set(ids)]
@@ -61,7 +61,7 @@ export const loadNames = (ids) =>
       .map((personId) =>
         ask("PeopleService/GetProfile", { personId }).then(
           ({ profile }) => learnNames([profile]),
-          () => {}, // the id is enough
+          () => {}, // fall back to showing the ID
         ),
       ),
   );
@@ -70,7 +70,7 @@ export { nameOf };
 /** @param {api.Job} job */
 export const clientOf = (job) => job.clientName || nameOf(job.clientId);
 /**
- * The first part of a stop's address, without district and city.
+ * Return the first part of a stop's address, without the district and city.
  * @param {api.JobStop} stop
  */
 export const shortName = (stop) =>
@@ -80,10 +80,10 @@ export const shortName = (stop) =>
 /** @param {api.Job} job */
 export const numberOf = (job) => (job.number ? `#${job.number}` : job.jobId);
 
-/** Return the planned tour that has a job. A tour has no id of its own, because each round plans it again. */
+/** Return the planned tour that contains a job. Tours have no IDs, because every round replans them. */
 export const tourWith = (jobId) => board.tours.find(({ jobIds }) => jobIds.includes(jobId));
 
-/** Run ``changed()`` whenever the board changes. */
+/** Call `changed()` whenever the board changes. */
 export const onBoard = (changed) => {
   listeners.push(changed);
 };
@@ -92,7 +92,7 @@ const notify = () => {
   for (const changed of listeners) changed();
 };
 
-/** What identifies an item that needs attention. The sentence of a late report grows with each further report. */
+/** Return an attention item's version key. It includes the sentence where that grows, as with each late report. */
 export const needVersion = ({ id, kind, sentence }) =>
   ["late_report", "handed_back"].includes(kind) ? id + sentence : id;
 
@@ -125,7 +125,7 @@ async function watch(signal) {
         notify();
       }
     } catch {
-      /* the page shows that its lists are old */
+      /* the lists are marked as stale below */
     }
     if (!signal.aborted) document.body.dataset.stale = "";
     await new Promise((resolve) => {
@@ -134,21 +134,21 @@ async function watch(signal) {
   }
 }
 
-/** Read the board again at once. After an action, this drops what the server sent before it. */
+/** Reopen the board stream immediately. After an action, this discards any updates that were sent before it. */
 export function refreshBoard() {
   watching?.abort();
   watching = new AbortController();
-  if (isWanted && !document.hidden) watch(watching.signal); // browsers open few connections to one server
+  if (isWanted && !document.hidden) watch(watching.signal); // browsers limit the connections per server
 }
 
-/** Receive the board while the desk shows it. */
+/** Start or stop streaming the board, depending on whether the desk is showing it. */
 export function followBoard(isShown) {
   if (isWanted === isShown) return;
   isWanted = isShown;
   refreshBoard();
 }
 
-/** Create what ends a list that has more rows: a button, or the advice to search. */
+/** Create the footer of a truncated list: a "Show more" button or, at the maximum size, a hint to search. */
 export const showMore = () =>
   board.size >= MAX_PAGE_SIZE
     ? el("p", { class: "quiet" }, gettext("Search to find the others."))
@@ -161,7 +161,7 @@ export const showMore = () =>
         { class: "plain" },
       );
 
-/** Load the people who are listed as couriers, so that the desk also knows those who are offline. */
+/** Load the courier profiles, so that the desk can also list offline couriers. */
 export async function loadListedCouriers() {
   /** @type {api.ListProfilesResponse} */
   const { profiles = [] } = await ask("PeopleService/ListProfiles", { role: "courier", pageSize: LISTED }).catch(
@@ -172,11 +172,11 @@ export async function loadListedCouriers() {
   notify();
 }
 
-/** Return the ids of all known couriers, sorted by name, those online first. */
+/** Return the IDs of all known couriers, online ones first, each group sorted by name. */
 export function knownCouriers() {
   const online = board.couriers.map(({ courier }) => courier.courierId);
   const sorted = (ids) => ids.toSorted((a, b) => byName(nameOf(a), nameOf(b)));
-  // If the board does not have all couriers online, nobody knows who is offline.
+  // If the board omits some online couriers, we can't tell who is offline.
   return [
     ...sorted(online),
     ...(online.length < board.couriersOnline ? [] : sorted(listed.filter((id) => !online.includes(id)))),
@@ -193,7 +193,7 @@ const COURIER_STATES = {
 };
 
 /**
- * Return [text, tone] of a courier with their live position.
+ * Return a courier's status as [text, tone], taking their live position into account.
  * @param {api.ListedCourier} courier
  */
 export function courierState({ courier, livePosition }) {
@@ -205,7 +205,7 @@ export function courierState({ courier, livePosition }) {
 }
 
 /**
- * Say how old a courier's position is, in whole minutes.
+ * Describe the age of a courier's position, in whole minutes.
  * @param {api.ListedCourier} courier
  */
 export function positionAge({ livePosition }) {
@@ -214,14 +214,14 @@ export function positionAge({ livePosition }) {
   return count < 1 ? gettext("Position just now") : gettext("Position {duration} ago", { duration: span(count * 60) });
 }
 
-/** Let positions age. The server sends no board for that. */
+/** Update the market time and refresh the position ages, because the server doesn't send a new board for that. */
 export function setMarketTime(time) {
   const before = board.couriers.map(positionAge).join();
   market.time = time;
   if (before !== board.couriers.map(positionAge).join()) notify();
 }
 
-/** Two letters that stand for a courier on the map and in the list: "Courier 12" is 12. */
+/** Return a courier's initials for the map and the list, or the number that ends their name: "Courier 12" is 12. */
 export function initialsOf(personId) {
   const name = nameOf(personId);
   const parts = name

@@ -1,4 +1,4 @@
-// The couriers, each with their stops in order. A job that is dropped on a courier goes to them.
+// The list of couriers, each with their stops in order. Dropping a job on a courier assigns it to them.
 import { giveJob } from "/assets/desk/actions.js";
 import { chosenId, linkTo } from "/assets/desk/address.js";
 import {
@@ -23,10 +23,10 @@ import { gettext, ngettext } from "/assets/shared/language.js";
 import { BETWEEN, DROPOFF, etaOf, PICKUP, stopName, stopOf } from "/assets/shared/stops.js";
 
 const RELOAD_MS = 60_000;
-/** @type {api.GetCourierResponse} What the panel knows about the chosen courier. */
+/** @type {api.GetCourierResponse} The panel's data for the selected courier. */
 let chosenOne = null;
 
-/** The attributes of an element onto which a job can be dropped for a courier. */
+/** Return the attributes that make an element a drop target for assigning jobs to a courier. */
 export function dropTarget(courierId) {
   const accept = (event) => {
     if (event.dataTransfer.types.includes(DRAGGED)) {
@@ -50,7 +50,7 @@ export function dropTarget(courierId) {
 }
 
 /**
- * Return what the stops of a plan show. ``jobs``: by id.
+ * Return the display data for a plan's stops. `jobs` is keyed by ID.
  * @param {api.PlanStop[]} plan
  */
 export const stopItems = (plan = [], jobs = board.jobs) =>
@@ -70,7 +70,7 @@ export const stopItems = (plan = [], jobs = board.jobs) =>
       };
     });
 
-/** Join the pickups that follow each other at one place. */
+/** Merge consecutive pickups at the same place into one visit. */
 function visitsOf(stops) {
   const visits = [];
   for (const stop of stops) {
@@ -185,8 +185,8 @@ export function startCourierList() {
 }
 
 /**
- * Highlight the chosen courier, or that of the chosen job. ``work``: a response of GetCourier, in case the board does
- * not have them.
+ * Highlight the selected courier, or the selected job's courier. `work` is a GetCourier response, which is used if the
+ * courier isn't on the board.
  */
 export function showChosenCourier(work) {
   const isNew = !work || !chosenOne;

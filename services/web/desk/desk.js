@@ -1,4 +1,4 @@
-// The dispatch desk: its tabs, and the overview of the market that arrives about once a second.
+// Entry point of the dispatch desk: its tabs, and the market overview that arrives about once per second.
 
 import { seriesPinParts } from "/assets/desk/actions.js";
 import { linkTo, onChoice } from "/assets/desk/address.js";
@@ -26,13 +26,13 @@ import { readIfAllowed, startPage } from "/assets/shared/frame.js";
 import { gettext } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 
-// Without a token, a development server shows counts and measures. Representatives have a page of their own.
+// A development server shows counts and measures even without a token. Representatives have their own page.
 const isOpen = ({ roles = [] }) => !roles.includes("representative") && readIfAllowed("/live/catalogue");
 const viewer = await startPage(["operator", "reviewer", "researcher"], isOpen);
 const isOperator = viewer.role === "operator";
 const seesPeople = isOperator || viewer.role === "reviewer";
 
-// By name: the title, whether the viewer has the tab, and what to do when it opens.
+// Each tab's name and title, whether the user can see it, and what to run when it opens.
 const TABS = Object.fromEntries(
   [
     ["desk", gettext("Desk"), isOperator],
@@ -77,7 +77,7 @@ function showTab(target) {
   draw();
 }
 
-/** Draw the tab with the overview of the present, or of the moment that the viewer has chosen. */
+/** Render the current tab from the live overview, or from the past moment that the user has selected. */
 function draw() {
   if (!displayed) return;
   if (tab === "map") showNow(displayed);
@@ -131,7 +131,7 @@ function startDispatching() {
 followBoard(isOperator);
 if (isOperator) watchAlertsInOutages();
 if (isOperator) await loadMarket().catch(() => {}); // the feed below reports a lost connection
-// Times and amounts need the market's time zone and currency, which the first overview has.
+// Wait for the first overview, which has the time zone and currency needed to format times and amounts.
 await new Promise((resolve) => {
   /** @param {api.WatchOverviewResponse} response */
   const show = async ({ overview }) => {
@@ -141,7 +141,7 @@ await new Promise((resolve) => {
     showPresent(parsed);
     resolve();
   };
-  // Overviews keep their order, also if one waits for the numbers of jobs.
+  // Process overviews in order, even if one is still waiting for job numbers.
   let turn = Promise.resolve();
   const receive = (response) => {
     turn = turn.then(() => show(response)).catch(reportError);

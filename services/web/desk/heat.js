@@ -1,4 +1,4 @@
-// The heat map of cells, and what the colours of the map mean.
+// The cell heat map and the map legend.
 import { $, el, showItems } from "/assets/shared/elements.js";
 import { number } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
@@ -14,8 +14,8 @@ const TONES = [
 ];
 
 /**
- * Return the cells as features, each with its share of the largest value, and a sentence about that value. ``heat``:
- * couriers, jobs, surge or empty.
+ * Return the cells as GeoJSON features, shaded relative to the largest value, and a legend caption for that value.
+ * `heat` is "couriers", "jobs", "surge" or an empty string.
  */
 export function heatOf({ cells, surge }, shapes, heat) {
   if (!heat) return [[], ""];
@@ -36,8 +36,8 @@ function legendOf(heat, most) {
 }
 
 /**
- * ``heat``: the sentence of `heatOf`. ``hasPoints``: whether the viewer may see jobs and couriers. ``isCrowded``: too
- * many are in view.
+ * Render the map legend. `heat` is the caption from `heatOf`, `hasPoints` is whether the user may see individual jobs
+ * and couriers, and `isCrowded` is whether too many are in view.
  */
 export function showLegend(heat, hasPoints, isCrowded) {
   const items = [];

@@ -1,4 +1,4 @@
-// The jobs by state. What needs attention comes first.
+// The list of jobs, grouped by state, with attention items first.
 
 import { chosenId, linkTo, onChoice } from "/assets/desk/address.js";
 import { describeNeed, jobsOf } from "/assets/desk/attention.js";
@@ -33,7 +33,7 @@ const TITLES = {
   SCHEDULED: gettext("Scheduled"),
   DONE: gettext("Done"),
 };
-// The type under which a dragged job carries its id.
+// The drag-and-drop data type for a job ID.
 export const DRAGGED = "application/x-gig-job";
 
 /** @param {api.Job} job */
@@ -69,8 +69,8 @@ function courierText({ courierId, reservation, endTime }) {
 }
 
 /**
- * Return what the row of a job shows. ``label``: [text, tone] of a badge; without it, only a failure has one.
- * ``day``: the date in the heading above the row, which its times then omit.
+ * Return the display data for a job's row. `label` is a badge's [text, tone]; by default, only failures get a badge.
+ * `day` is the date in the heading above the row, which is then omitted from the row's times.
  * @param {api.Job} job
  */
 export function jobItem(job, label = null, day = "") {
@@ -144,7 +144,7 @@ export function jobRow(item) {
   );
 }
 
-/** The row of something that needs attention, and that is no job of the board. */
+/** Create the row for an attention item that isn't a job on the board. */
 function needRow({ name, tone, target, subject, since, sentence }) {
   const parts = [
     el(
@@ -159,7 +159,7 @@ function needRow({ name, tone, target, subject, since, sentence }) {
   return el("li", {}, target ? linkTo(target.kind, target.id, ...parts) : el("div", {}, ...parts));
 }
 
-/** Who has handed back which jobs, and the courier's own words. */
+/** Return a note on who handed back which jobs, and the reason that the courier gave. */
 function noteOf(need) {
   const isCouriers = ["handed_back", "awaits_courier"].includes(need.kind);
   const jobs = isCouriers && need.jobIds.length > 1 && jobsOf(need).map(jobNumber).join(" ");
@@ -167,7 +167,7 @@ function noteOf(need) {
   return [jobs, name, need.reason].filter(Boolean).join(" · ");
 }
 
-/** Return the items that need attention, with a link to act on all that have the same problem. */
+/** Return the attention items, and a bulk-action link for each problem that several of them share. */
 function needItems() {
   const needs = board.needs.map((need) => ({ ...need, ...describeNeed(need) }));
   const items = needs.map((need) => {
@@ -194,7 +194,7 @@ function needItems() {
     ids: group.map(({ target }) => target.id),
     name: group[0].name,
   }));
-  // A job with several problems shows the most urgent one.
+  // A job with several problems shows only the most urgent one.
   return [items.filter((item) => item === items.find(({ id }) => id === item.id)), together];
 }
 
@@ -206,7 +206,7 @@ const togetherRow = ({ kind, ids, name }) =>
   );
 
 /**
- * Return what the row of a planned tour shows.
+ * Return the display data for a planned tour's row.
  * @param {api.PlannedTour} tour
  */
 export const tourItem = ({ courierId, jobIds, distanceMetres = "0" }) => ({
@@ -231,7 +231,7 @@ function tourRow({ id, shop, size, courier, style, isChosen }) {
 
 const pickupTime = (job) => epoch(duePickupOf(job));
 
-/** Return the items of scheduled jobs, with a heading before each day. */
+/** Return the list items for scheduled jobs, with a heading before each day. */
 function itemsByDay(jobs) {
   const today = localDate(market.time);
   const names = { [today]: gettext("Today"), [localDate(typedDayEnd(today) + 1)]: gettext("Tomorrow") };
@@ -249,7 +249,7 @@ function drawRow(item) {
   return item.number ? jobRow(item) : needRow(item);
 }
 
-// Each group has a list, and a button with its count that scrolls there.
+// Each group has a list, and a button that shows its count and scrolls to it.
 const groups = Object.fromEntries(
   Object.entries(TITLES).map(([kind, title]) => {
     const count = el("span", { class: "count" });
@@ -292,7 +292,7 @@ function showGroup(kind, items, count) {
 }
 
 /**
- * ``listed``: the ids of the jobs that need attention, which appear only there.
+ * Render a job group. `listed` has the IDs of jobs that are already shown under "Needs attention", which are skipped.
  * @param {api.JobGroup} group
  */
 function drawGroup({ kind, jobIds = [], count = 0 }, listed) {
@@ -339,7 +339,7 @@ export function startJobList() {
     draw();
     $("groups").querySelector("[aria-current]")?.scrollIntoView({ block: "nearest" });
   });
-  // A row that has left the page reports no end of its drag, so the next click ends it too.
+  // A row that is removed mid-drag never fires dragend, so the next click also ends the drag.
   const endDrag = () => {
     if ("dragging" in document.body.dataset) {
       delete document.body.dataset.dragging;

@@ -1,4 +1,4 @@
-// The panel about a job: its stops, its courier and why, the best candidates, its money and its history.
+// The job panel: stops, the courier and why they were chosen, the best candidates, money and history.
 import { openAction } from "/assets/desk/action_dialog.js";
 import { giveJob, hasCandidates, panelActions, settlingButtons } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
@@ -65,7 +65,7 @@ function timeAtStop(done, eta) {
 }
 
 /**
- * What the client has ordered for a stop.
+ * Return the terms that the client ordered for a stop, such as its time window.
  * @param {api.JobStop} stop
  */
 function termsOf({ place, after, before, serviceTime }) {
@@ -117,7 +117,7 @@ function stopItem(job, stop) {
   );
 }
 
-// --- the courier
+// --- courier
 
 /** @type {Record<string, (reservation: api.Reservation) => string>} */
 const RESERVATIONS = {
@@ -131,7 +131,7 @@ const RESERVATIONS = {
 };
 
 /**
- * Describe a change that waits for the courier's answer. ``subject``: a text before it.
+ * Describe a change that is awaiting the courier's answer. `subject` is an optional prefix.
  * @param {api.Job} job
  */
 export function changeFact({ change }, subject = "") {
@@ -148,7 +148,7 @@ export function changeFact({ change }, subject = "") {
 }
 
 /**
- * Explain the offer, with names and numbers in place of ids.
+ * Show an offer's explanation, with names and job numbers instead of IDs.
  * @param {api.Job} job
  */
 async function whyThisCourier(job, decisionId) {
@@ -217,7 +217,7 @@ function candidateRow(job, { courierId, addedDuration, dropoffTime, brokenConstr
   return el("li", {}, errorReason ? el("div", {}, content) : button(content, give, { id: `candidate-${courierId}` }));
 }
 
-/** A button that shows a problem of its work in the panel. */
+/** Create a small button that shows any error from `work` in the panel. */
 const smallButton = (text, work) => button(text, attempting($("subject-error"), work), { class: "small" });
 
 /** @param {api.Job} job */
@@ -249,13 +249,13 @@ function courierPart(job, candidates) {
 // --- money and other facts
 
 /**
- * What a job costs and pays: as agreed, and after its end as the ledger has it.
+ * Return a job's fare and pay: the agreed amounts while it is open, and the ledger's amounts once it has ended.
  * @param {api.Job} job
  */
 function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp, paidByHour }) {
   const text = (amount) => money(amount, currencyOf(fare?.total));
   const ifAny = (amount) => amount && text(amount);
-  const ended = endTime && booked; // after a handover, a job in progress has booked the first courier's pay
+  const ended = endTime && booked; // after a handover, an open job already has the first courier's pay in the ledger
   const jobPay = ended ? text(ended.payMinorUnits) : pay && moneyOf(pay.total);
   const isOtherFare = ended && fare && text(ended.fareMinorUnits) !== moneyOf(fare.total);
   return [
@@ -308,9 +308,9 @@ async function showTrackingLink({ jobId }) {
   );
 }
 
-// --- the panels
+// --- panels
 
-/** Create a notice for each problem of a job or courier. ``about``: the job, as for its actions. */
+/** Create a notice for each of a job's or courier's attention items. `about` describes the job for action buttons. */
 export function needNotice(id, about = null) {
   const needs = board.needs.filter(
     (need) => jobsOf(need).includes(id) && !["late_report", "proposal"].includes(need.kind),
@@ -333,7 +333,7 @@ export function needNotice(id, about = null) {
 }
 
 /**
- * Show what a courier has reported after the job had left them, with the buttons that decide about it.
+ * Show a report that a courier made after losing the job, with buttons to accept or reject it.
  * @param {api.Job} job
  */
 function lateReport(job, { sentence, courier }) {
@@ -369,13 +369,13 @@ function lateReport(job, { sentence, courier }) {
 
 export async function jobPanel(jobId) {
   const [{ job }, past] = await Promise.all([ask("JobService/GetJob", { jobId }), historyPart({ jobId })]);
-  // The job can end meanwhile. The board then has the panel load again.
+  // Ignore errors, because the job may have ended in the meantime. The board then triggers a panel reload.
   /** @type {api.ListCandidatesResponse} */
   const { candidates = [] } = hasCandidates(job)
     ? await ask("OperationsService/ListCandidates", { jobId }).catch(() => ({}))
     : {};
   learnNames(candidates.map(({ courierId, displayName }) => ({ personId: courierId, displayName })));
-  // The board of a large market does not have every courier.
+  // In a large market, the board doesn't include every courier.
   const isMissing =
     job.courierId && !job.endTime && !board.couriers.some(({ courier }) => courier.courierId === job.courierId);
   const [holder] = await Promise.all([
@@ -427,7 +427,7 @@ export async function jobsPanel(ids) {
   };
 }
 
-/** The panel of the planned tour that has a job. */
+/** Load the panel for the planned tour that contains a job. */
 export async function tourPanel(jobId) {
   const tour = tourWith(jobId);
   if (!tour)

@@ -1,4 +1,4 @@
-// The map of the desk. A small market has a pin for each job and courier, and a large one has dots.
+// The desk's map. Jobs and couriers are drawn as pins in a small market, and as dots in a large one.
 import { choose, chosenId } from "/assets/desk/address.js";
 import {
   board,
@@ -20,11 +20,11 @@ import { gettext } from "/assets/shared/language.js";
 import { collection, coordinates, feature, lineOf, StreetMap, stopClass } from "/assets/shared/map.js";
 import { routeOf, stopOf } from "/assets/shared/stops.js";
 
-// A market with more jobs in progress, or more couriers, than this has dots for them.
+// Above this many open jobs, or this many couriers, they are drawn as dots instead of pins.
 const MAX_PINS = 60;
-// The routes of all couriers are drawn if at most this many have one.
+// Draw every courier's route only if there are at most this many routes.
 const MAX_ROUTES = 10;
-// With more dots than this in view, nobody can tell them apart, and the map shows the heat map of demand.
+// Above this many visible dots, they become indistinguishable, so the map shows the demand heat map instead.
 const MAX_DOTS = 1000;
 const REACH = 6;
 const DELAY_MS = 300;
@@ -33,9 +33,9 @@ const DOT = ["interpolate", ["linear"], ["zoom"], 10, 2.5, 15, 6];
 
 /** @param {api.Job} job */
 const placesOf = (job) => routeOf(job).map(({ place }) => place.position);
-/** The line of a planned tour: straight from its shop over the doors of its jobs. */
+/** Return a planned tour's line: straight segments from the shop through each job's drop-off. */
 const tourLine = (jobs) => jobs.flatMap((job, index) => placesOf(job).slice(index ? 1 : 0));
-/** Return a line in a courier's colour, as a list with one feature or none. */
+/** Return a line in a courier's colour, as an array of zero or one features. */
 const courierLine = (courierId, positions) =>
   positions.length > 1
     ? [feature("LineString", positions.map(coordinates), { colour: colour(colourOf(courierId)) })]
@@ -47,7 +47,7 @@ const onclick = (kind, id) => (event) => {
 };
 
 function layers() {
-  // Couriers are full dots, and jobs are rings.
+  // Couriers are filled dots, and jobs are rings.
   const dots = (id, fill, stroke, width) => ({
     id,
     type: "circle",
@@ -103,7 +103,7 @@ function layers() {
 }
 
 /**
- * The pin of a job: a ride at its pickup until then, and a delivery where it goes.
+ * Return a job's pin, which is at the last stop unless the job is a ride that is still awaiting pickup.
  * @param {api.Job} job
  */
 function jobPin(job) {
@@ -135,7 +135,7 @@ function courierPin(entry, chosenCourierId) {
 }
 
 /**
- * One pin for each place at which deliveries wait for their pickup.
+ * Return one pin for each place where deliveries are awaiting pickup.
  * @param {api.Job[]} jobs
  */
 function shopPins(jobs) {
@@ -151,7 +151,7 @@ function shopPins(jobs) {
 }
 
 /**
- * The pins of all stops of a job.
+ * Return a pin for each of a job's stops.
  * @param {api.Job} job
  */
 const stopPins = (job) =>
@@ -173,7 +173,7 @@ function chosenPins(jobs) {
 }
 
 /**
- * Return the positions of a run from the end of the courier's current plan, which is drawn along the streets.
+ * Return an itinerary's positions from the end of the courier's current plan, which is drawn separately along streets.
  * @param {api.GetRunResponse} run
  * @param {api.Courier} courier
  */
@@ -187,7 +187,7 @@ function runLine({ stops = [], jobs = [] }, { jobIds = [] }) {
 }
 
 /**
- * The part of a route that lies ahead of a courier: its first leg begins at the point that is nearest to them.
+ * Return the part of a route that is still ahead of a courier, trimming the first leg at the point nearest to them.
  * @param {api.GetPlanRouteResponse} response
  */
 function ahead({ legs = [] }, here) {
@@ -209,7 +209,7 @@ class DeskMap {
   #zonesKey = null;
   #isMoved = false;
   #areDotsDue = false;
-  // What is chosen: the view of its panel. Routes: by the id of a job or courier, {key, route}.
+  // `#view` is the selected panel's view. `#routes` caches a {key, route} per job or courier.
   /** @type {{ job?: api.Job, work?: api.GetCourierResponse, runs?: api.GetRunResponse[], tour?: api.Job[] }} */
   #view = {};
   #hasChoice = false;
@@ -217,7 +217,7 @@ class DeskMap {
   #routes = new Map();
   #start;
 
-  /** Resolves once the map is drawn, or cannot be. The lists come first: to start the map keeps the browser busy. */
+  /** Resolves once the map is drawn or has failed. Map startup is CPU-heavy, so it waits until the lists are shown. */
   ready = new Promise((resolve) => {
     this.#start = resolve;
   })
@@ -236,7 +236,7 @@ class DeskMap {
     });
   }
 
-  /** MapLibre's map, once `ready` is resolved. */
+  /** The MapLibre map, available once `ready` has resolved. */
   get gl() {
     return this.#map?.gl;
   }
@@ -261,7 +261,7 @@ class DeskMap {
         ],
         { layers: ["couriers", "jobs"] },
       )[0]?.properties;
-    // A point needs no margin around its tile, in which it would be prepared twice.
+    // Points don't need a tile buffer, which would only cause them to be processed twice.
     for (const name of ["cells", "routes", "runs", "tours", "leaders", "jobs", "couriers"])
       gl.addSource(name, {
         type: "geojson",
@@ -292,13 +292,13 @@ class DeskMap {
     this.#drawPins();
   }
 
-  /** Learn the outlines of cells. */
+  /** Cache cell outlines. */
   addShapes(shapes) {
     Object.assign(this.#shapes, shapes);
   }
 
   /**
-   * Draw an overview of the market. ``isDesk``: whether the board is shown too. An overview of the past has its own zones.
+   * Draw a market overview. `isDesk` is whether the board is also shown. A past overview includes its own zones.
    */
   show(overview, isDesk) {
     const isOther = isDesk !== this.#isDesk || inPast();
@@ -311,7 +311,7 @@ class DeskMap {
     else if (!isDesk) this.#fitAll();
   }
 
-  /** Mark what is chosen, and move there when it is new. ``view``: as in panel.js. */
+  /** Highlight the selection, and pan to it if it is new. `view` is described in panel.js. */
   showChosen(target, view = {}) {
     this.#view = view;
     this.#hasChoice = Boolean(target);
@@ -325,7 +325,7 @@ class DeskMap {
       this.#zones = { features: [], ...(geojson ?? (await loadZones())) };
     } catch {
       this.#zonesKey = null;
-      return; // the next overview tries again
+      return; // the next overview retries
     }
     this.#map?.setZones(this.#zones);
     if (this.#fitted === "market") this.#fitted = "";
@@ -340,7 +340,7 @@ class DeskMap {
   }
 
   /**
-   * Draw the cells, and the dots that are in view, once the map has drawn the last ones. So a slow device skips
+   * Draw the cells and the visible dots. This waits until the previous ones have been rendered, so a slow device skips
    * overviews.
    */
   #drawDots() {
@@ -376,7 +376,7 @@ class DeskMap {
   }
 
   /**
-   * Return the couriers who get a pin: all of a small market, and the one who is chosen or has the chosen job.
+   * Return the couriers who get a pin: everyone in a small market, plus the selected courier or selected job's courier.
    * @param {string} courierId
    * @param {api.GetCourierResponse} work
    */
@@ -389,7 +389,7 @@ class DeskMap {
   }
 
   /**
-   * Return the jobs in progress that get a pin besides the chosen ones.
+   * Return the open jobs that get a pin, other than the selected ones.
    * @param {api.Job[]} chosenJobs
    */
   #otherJobs(chosenJobs) {
@@ -434,7 +434,7 @@ class DeskMap {
   }
 
   /**
-   * Return the route of a job or courier as far as it is known, and load it if its stops have changed.
+   * Return a job's or courier's cached route. If its stops have changed, return an empty route and fetch the new one.
    * @template {api.Method} M
    * @param {M} method
    * @param {api.Request<M>} request
@@ -451,7 +451,7 @@ class DeskMap {
         entry.route = route;
         this.#drawPins();
       },
-      () => {}, // the pins are enough
+      () => {}, // the pins are enough without a route
     );
     return entry.route;
   }
@@ -482,7 +482,7 @@ class DeskMap {
     );
   }
 
-  /** Draw the chosen tour, or all planned ones while nothing is chosen. */
+  /** Draw the selected tour, or all planned tours if nothing is selected. */
   #drawTours(chosen, hasChoice) {
     const showsAll = this.#isDesk && !hasChoice && board.tours.length <= MAX_ROUTES;
     const all = showsAll ? board.tours.map(({ jobIds }) => jobIds.map((id) => board.jobs.get(id))) : [];
@@ -492,7 +492,7 @@ class DeskMap {
     );
   }
 
-  /** Move to what is chosen, once, unless all of it is in view. */
+  /** Fit the map to a new selection, unless it is already fully visible at a reasonable size. */
   #fitChosen(id, positions) {
     if (this.#fitted === id || !positions.length) return;
     this.#fitted = id;
@@ -506,8 +506,8 @@ class DeskMap {
   }
 
   /**
-   * Show all jobs and couriers, or else the whole market, until the viewer moves the map. It moves only if one is out
-   * of view.
+   * Fit the map to all jobs and couriers, or to the whole market if there are none, until the user moves it. After the
+   * first fit, the map moves only if something goes out of view.
    */
   #fitAll() {
     if (!this.#map || this.#isMoved || (this.#hasChoice && this.#fitted)) return;

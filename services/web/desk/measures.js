@@ -1,4 +1,4 @@
-// The market in numbers: its state at a moment, the dashboards, the last round and the latest decisions.
+// Market statistics: the state at a given moment, the dashboards, the last round and the latest decisions.
 import { startBoards } from "/assets/boards/boards.js";
 import { nameOf } from "/assets/desk/board.js";
 import { inPast } from "/assets/desk/past.js";
@@ -27,7 +27,7 @@ export function showNow({ jobs, couriers, mean_waits_s: waits, time, longest_wai
   ]);
 }
 
-// --- the round
+// --- round
 
 function showRound(round) {
   if (!round) return;
@@ -83,7 +83,7 @@ function showDecisions(rows, seesPeople) {
     attempting($("decisions-error"), async () => decision.open((await ask(method, { decisionId })).decision));
   $("decision-kind").hidden = !seesPeople;
   $("decisions-hint").hidden = seesPeople;
-  if ($("decisions").contains(document.activeElement)) return; // the list stays while it has the keyboard focus
+  if ($("decisions").contains(document.activeElement)) return; // don't redraw the list while it has keyboard focus
   showItems(
     $("decisions"),
     rows.filter((row) => !kind || row.kind === kind),
@@ -107,9 +107,9 @@ function showDecisions(rows, seesPeople) {
   );
 }
 
-// --- the tab
+// --- tab
 
-/** The counts that stand in for the boards' queries about the market's state. */
+/** Return the counts that substitute for the dashboards' market state queries when there is no Prometheus data. */
 const readState = ({ jobs, couriers, longest_wait_s, silent }) => ({
   ...couriers,
   online: Math.max(total(couriers) - silent, 0),
@@ -120,7 +120,7 @@ const readState = ({ jobs, couriers, longest_wait_s, silent }) => ({
 
 let starting = null;
 
-/** ``seesPeople``: whether the viewer may read all decisions, with their people. */
+/** Render the Measures tab. `seesPeople` is whether the user may read all decisions, including who they affect. */
 export function showMeasures(overview, { seesPeople, seesCurves }) {
   starting ??= startBoards($("boards"), seesCurves);
   starting.then((boards) => boards.showValues({ ...overview.measures, state: readState(overview) }, overview.audit));

@@ -1,4 +1,4 @@
-// The panel beside the map about what is chosen. It follows the market, and loads again after each action.
+// The details panel beside the map. It shows the selection, tracks market changes and reloads after every action.
 import { choose, onChoice } from "/assets/desk/address.js";
 import { board, needVersion, onBoard, tourWith } from "/assets/desk/board.js";
 import { afterAction } from "/assets/desk/changes.js";
@@ -11,8 +11,8 @@ import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
 const REFRESH_MS = 15_000;
-// By kind: the function that loads {title, label, parts, view}. ``label``: [text, tone]. ``view``: {job, work, runs,
-// tour}, where `work` and `runs` are responses of GetCourier and GetRun, and `tour` has the jobs of a planned tour.
+// Loaders by selection kind. Each resolves to {title, label, parts, view}, where `label` is [text, tone] and `view` is
+// {job, work, runs, tour}: `work` and `runs` are GetCourier and GetRun responses, and `tour` is a planned tour's jobs.
 const LOADERS = {
   job: jobPanel,
   jobs: jobsPanel,
@@ -23,7 +23,7 @@ const LOADERS = {
   account: accountPanel,
   zone: zonePanel,
 };
-// version: what the board said about the subject at the last load. opener: the element that had the focus before.
+// `version` is the subject's versionOf at the last load. `opener` is the href of the previously focused link.
 let openTarget = null;
 let loads = 0;
 let version = "";
@@ -31,7 +31,7 @@ let loadedMs = 0;
 let opener = null;
 const label = badge("");
 
-/** Return a text that changes when the board knows something new about the subject. */
+/** Return a string that changes whenever the board has new information about the subject. */
 function versionOf({ kind, id }) {
   const { courier, livePosition } = board.couriers.find((entry) => entry.courier.courierId === id) ?? {};
   const jobIds = kind === "courier" ? (courier?.jobIds ?? []) : id.split(",");
@@ -53,7 +53,7 @@ function showParts(parts) {
   restoreFocus();
 }
 
-/** Load the subject and show it. Only the last load counts, so an old response never replaces a newer one. */
+/** Load and show the subject. Only the latest load is applied, so a stale response never overwrites a newer one. */
 async function load() {
   const own = ++loads;
   const target = openTarget;
@@ -76,12 +76,12 @@ async function load() {
   } catch (problem) {
     if (own !== loads) return;
     $("subject-error").textContent = problem.message;
-    showParts([]); // what it showed may no longer be true
+    showParts([]); // the previous content may be out of date
     label.hidden = true;
   }
 }
 
-/** Show one or several jobs or couriers, a client, an account or a zone. Anything else closes the panel. */
+/** Show one or more jobs or couriers, a tour, a client, an account or a zone. Any other target closes the panel. */
 export function showSubject(target) {
   const hadFocus = $("subject").contains(document.activeElement);
   openTarget = LOADERS[target?.kind] ? target : null;
@@ -112,7 +112,7 @@ export function startPanel() {
   onBoard(() => {
     if (openTarget && versionOf(openTarget) !== version) load();
   });
-  // Times change without an event. Somebody who reads earlier entries keeps them.
+  // Reload periodically, because times change without events, but not while the user is reading expanded content.
   setInterval(() => {
     if (
       !document.hidden &&

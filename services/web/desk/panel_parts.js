@@ -1,4 +1,4 @@
-// The sections that the panels of jobs and people share.
+// Sections shared by the job and people panels.
 import { ask } from "/assets/shared/calls.js";
 import { attempting, button, el, errorLine, splitExplanation, withWhy } from "/assets/shared/elements.js";
 import { shortTime } from "/assets/shared/formats.js";
@@ -6,17 +6,17 @@ import { gettext } from "/assets/shared/language.js";
 
 const PAGE = 12;
 
-/** Create a part of the panel with a heading. */
+/** Create a panel section with a heading. */
 export const part = (title, ...children) => el("section", { class: "stack" }, el("h3", {}, title), ...children);
 
-/** Shorten a history entry. An offer gives its reason after a colon, and other events in further sentences. */
+/** Collapse a history entry's explanation, which follows a colon for offers and the first sentence for other events. */
 function entryText(event, sentence) {
   const [line, rest] = event === "offer_made" ? sentence.split(/\s?: (.*)/s) : splitExplanation(sentence);
   return withWhy(line, rest);
 }
 
 /**
- * Load the history of a job or courier. ``subject``: {jobId} or {courierId}.
+ * Load the history section for a job or courier. `subject` is {jobId} or {courierId}.
  * @param {api.GetTimelineRequest} subject
  */
 export async function historyPart(subject) {

@@ -1,10 +1,10 @@
-// Time travel: show the market as it was at an earlier moment, one moment or one after the other.
+// Time travel: shows the market as it was at an earlier moment, either as a still or as playback.
 import { stream } from "/assets/shared/calls.js";
 import { $ } from "/assets/shared/elements.js";
 import { exactTime, localTime, share, timestamp, typedTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-// Playing shows a step of the market in each frame.
+// During playback, each frame advances the market time by one step.
 const STEP_S = 60;
 const FRAME_MS = 500;
 const HOUR_S = 3600;
@@ -15,10 +15,10 @@ let playing = false;
 let asked = 0;
 let run = 0;
 
-/** Whether the page shows an earlier moment, so that it must not draw the present. */
+/** Return whether the page is showing a past moment, in which case live updates must not be drawn. */
 export const inPast = () => "past" in document.body.dataset;
 
-/** Let the slider, the date and the buttons show a moment; null is the present. */
+/** Set the slider, date input and buttons to a moment. Null means the present. */
 function showControls(seconds) {
   $("past").value = seconds ?? now;
   $("past").setAttribute("aria-valuetext", seconds ? exactTime(seconds) : gettext("now"));
@@ -39,7 +39,7 @@ async function travel(seconds) {
   $("past").min = String(Math.min(Number($("past").min), seconds));
   showControls(seconds);
   for await (const { progress, overview } of stream("PageService/ReplayOverview", { time: timestamp(seconds) })) {
-    if (number !== asked || !inPast()) return; // the viewer has chosen another moment
+    if (number !== asked || !inPast()) return; // the user has selected another moment
     if (overview) {
       showMoment(overview, seconds);
       return;
@@ -60,7 +60,7 @@ function showMoment({ json, outlinesJson }, seconds) {
   $("past-time").textContent = exactTime(seconds);
 }
 
-/** Show a moment. After an error the page shows the present, so that no overview stands under a wrong time. */
+/** Show a moment. On error, return to the present, so that an overview is never labelled with the wrong time. */
 async function attempt(seconds) {
   if (seconds >= now) {
     leavePast();
@@ -77,7 +77,7 @@ async function attempt(seconds) {
 }
 
 async function play() {
-  const mine = ++run; // another click ends the earlier loop
+  const mine = ++run; // another click stops the previous loop
   setPlaying(!playing);
   while (playing && mine === run) {
     await Promise.all([
@@ -99,16 +99,16 @@ export function leavePast() {
   showControls(null);
 }
 
-/** Note the market's present time, in seconds since 1970. */
+/** Record the current market time, in seconds since the Unix epoch. */
 export function notePresent(seconds) {
   now = Math.floor(seconds);
   const slider = $("past");
-  if (slider.max === "0") slider.min = String(now - HOUR_S); // until the server says when the market began
+  if (slider.max === "0") slider.min = String(now - HOUR_S); // until the server reports the market's start time
   slider.max = String(now);
-  if (!inPast() && !slider.matches(":active")) slider.value = String(now); // not while somebody drags it
+  if (!inPast() && !slider.matches(":active")) slider.value = String(now); // not while it is being dragged
 }
 
-/** Offer time travel. ``onShow(overview, outlines)`` draws a moment. */
+/** Enable time travel. `onShow(overview, outlines)` is called to draw each moment. */
 export function startTimeTravel(onShow) {
   show = onShow;
   $("time-travel").hidden = false;
@@ -126,7 +126,7 @@ $("past").addEventListener("change", () => jump(Number($("past").value)));
 $("past").addEventListener("keydown", (event) => {
   const steps = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 }[event.key];
   if (!steps) return;
-  event.preventDefault(); // the browser's own step is a second
+  event.preventDefault(); // the browser's default step is only one second
   jump(Number($("past").value) + steps * STEP_S);
 });
 $("past-date").addEventListener("change", () => {

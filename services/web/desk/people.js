@@ -1,4 +1,4 @@
-// The dialogs about a person: invite them, change their name and phone number, sign them out.
+// Dialogs for managing people: inviting them, editing their profile and signing them out.
 import { learnNames, loadListedCouriers, nameOf } from "/assets/desk/board.js";
 import { goodsChoice, newId } from "/assets/orders/fields.js";
 import { ask, requestId } from "/assets/shared/calls.js";
@@ -121,7 +121,7 @@ async function invite(form, personId, role) {
   invitation.querySelector("button").focus();
 }
 
-/** Invite a new person. */
+/** Open the dialog for inviting a new person. */
 export function openInvitation() {
   const pay = payFields();
   const plate = el("input", { maxlength: 20, autocomplete: "off" });
@@ -139,7 +139,7 @@ export function openInvitation() {
     [...controls, field(gettext("Role"), role), plateField, pay.control],
     gettext("Create the link"),
     async (_dialog, form) => {
-      personId ||= newId(values().displayName); // a second attempt makes no second person
+      personId ||= newId(values().displayName); // reuse the ID, so that a retry doesn't create a duplicate
       const roles = ["courier", "client"].filter((name) => name === role.value);
       /** @type {api.SetProfileRequest} */
       const request = { requestId: requestId(), personId, roles, ...values(), ...pay.values() };
@@ -151,7 +151,7 @@ export function openInvitation() {
 }
 
 /**
- * Return the buttons about a courier or client. ``done()``: runs after a change.
+ * Create the buttons for managing a courier or client. `done()` is called after their profile changes.
  * @param {api.Profile} profile
  */
 export function personButtons(profile, role, done) {

@@ -1,4 +1,4 @@
-// The panels about couriers, clients, accounts and zones.
+// The panels for couriers, clients, accounts and zones.
 
 import { LIMITS } from "/assets/desk/action_fields.js";
 import { panelActions, seriesPinParts, WITHOUT_COURIER } from "/assets/desk/actions.js";
@@ -41,7 +41,7 @@ const PAGE = 12;
 /** @param {api.JobFilter} filter */
 const listJobs = async (filter) => (await ask("OperationsService/ListJobs", { filter, pageSize: PAGE })).jobs ?? [];
 
-/** Commands need the id of a person, so it shows on request. */
+/** Show a person's ID in a collapsed row, because it is only needed for CLI commands. */
 const idFact = (personId) => [gettext("id"), el("details", {}, el("summary", {}, gettext("for commands")), personId)];
 
 async function loadProfile(personId) {
@@ -51,7 +51,7 @@ async function loadProfile(personId) {
 }
 
 /**
- * Who owes what: "owes $6.00" or "is owed $6.00".
+ * Describe a balance as "owes $6.00" or "is owed $6.00".
  * @param {api.AccountBalance} balance
  */
 function balanceText({ balance }) {
@@ -64,7 +64,7 @@ const loadBalance = async (personId) =>
   (await ask("PayService/GetAccount", { personId, startTime: timestamp(market.time) })).account;
 
 /**
- * A link for each open account of a person.
+ * Return a row with a link for each of a person's open accounts.
  * @param {api.PersonBalance} balance
  */
 const accountFacts = ({ personId, accounts = [] }) =>
@@ -106,7 +106,7 @@ function courierFacts({
  * @param {api.GetRunResponse} run
  */
 function runPart(title, { stops, jobs = [], warnings = [] }) {
-  // The board's jobs have the newest ETAs.
+  // Prefer the board's copy of each job, which has the latest ETAs.
   const items = stopItems(stops, new Map(jobs.map((job) => [job.jobId, board.jobs.get(job.jobId) ?? job])));
   const planned = jobs.filter((job) => !job.assignTime && !job.reservation?.agreeTime).map(numberOf);
   return (

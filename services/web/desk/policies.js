@@ -1,4 +1,4 @@
-// The policy: how a change or an included policy differs from the one in force, and its publication with notice.
+// The Policy tab: compares an edit or a preset with the policy in force, and publishes it with a notice period.
 import { policyPreview } from "/assets/month/policy_preview.js";
 import { openMarketTariff, openMarketWage } from "/assets/month/tariff.js";
 import { ask, requestId } from "/assets/shared/calls.js";
@@ -9,7 +9,7 @@ import { viewerId } from "/assets/shared/session.js";
 
 const preview = policyPreview();
 let draftPolicy = null;
-// The last publication when the draft was compared. The server refuses the draft if it would undo a later one.
+// The latest published policy at comparison time. The server rejects the draft if it would overwrite a newer one.
 let basedOn = null;
 let id = "";
 let notice = 0;
@@ -19,7 +19,7 @@ function say(text, isError = false) {
   $("policy-status").textContent = isError ? "" : text;
 }
 
-/** Load the policy in force, and the presets. */
+/** Load and show the policy in force and the list of presets. */
 export async function showPolicy() {
   try {
     const [{ policy, announced }, { presets = [] }] = await Promise.all([
@@ -100,7 +100,7 @@ async function publish() {
   }
 }
 
-/** Forget the comparison, because the form has changed. */
+/** Discard the comparison after the form changes. */
 function changed() {
   draftPolicy = null;
   preview.clear();

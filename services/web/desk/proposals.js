@@ -1,4 +1,4 @@
-// A round's proposal of a courier who is paid by the hour, and the click that assigns it.
+// Proposals, in which a round suggests an hourly-paid courier for jobs, and the button that assigns them.
 import { giveProposed } from "/assets/desk/actions.js";
 import { board, nameOf } from "/assets/desk/board.js";
 import { showChanges } from "/assets/desk/changes.js";
@@ -8,13 +8,13 @@ import { capital } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 
-/** Return the proposal that has a job, if there is one. */
+/** Return the proposal that includes a job, if any. */
 export function proposalFor(jobId) {
   const need = board.needs.find(({ kind, jobIds }) => kind === "proposal" && jobIds.includes(jobId));
   return need && { jobIds: need.jobIds, courierId: need.courier, name: nameOf(need.courier) };
 }
 
-/** Assign the jobs. If that breaks a promise or a limit, the usual dialog shows it and asks first. */
+/** Assign the jobs. If that would break a promise or a limit, open the standard confirmation dialog instead. */
 async function assign(proposal) {
   const { results } = await ask("OperationsService/Intervene", {
     requestId: requestId(),
@@ -31,7 +31,7 @@ async function assign(proposal) {
   await showChanges();
 }
 
-/** Create the line of a proposal with its button. */
+/** Create a proposal's line, with its Assign button. */
 export function proposalLine(proposal) {
   const { jobIds, name } = proposal;
   const problem = errorLine();
@@ -53,10 +53,10 @@ export function proposalLine(proposal) {
   );
 }
 
-/** Create the notice of a panel about the proposal that has a job, with the reason for it. */
+/** Create a panel notice that shows and explains the proposal for a job. */
 export async function proposalNotice(jobId) {
   const proposal = proposalFor(jobId);
-  // Another operator may have assigned the job meanwhile.
+  // Ignore errors, because another operator may have assigned the job in the meantime.
   const why = proposal && (await ask("TransparencyService/ExplainWait", { jobId }).catch(() => null));
   return why && el("div", { class: "notice stack" }, proposalLine(proposal), el("p", {}, why.sentence));
 }

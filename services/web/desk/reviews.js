@@ -1,4 +1,4 @@
-// The reviews that only a human may decide: the queue, the evidence, and the written decision.
+// The Reviews tab, for cases that a person must decide: the queue, the evidence and the written decision.
 
 import { linkTo } from "/assets/desk/address.js";
 import { nameOf } from "/assets/desk/board.js";
@@ -12,7 +12,7 @@ import { jobNumber } from "/assets/shared/names.js";
 import { viewerId } from "/assets/shared/session.js";
 
 const SHOWN = 50;
-// The possible results, as [outcome and level, text]. A review of an account ends with a standing.
+// The possible results, as [outcome and standing level, label]. Only an account review sets a standing.
 const RESULTS = [
   ["UPHELD", gettext("The decision stands")],
   ["OVERTURNED", gettext("Reverse the decision")],
@@ -88,7 +88,7 @@ async function load() {
   }
 }
 
-/** Load the queue again if it has changed, and mark reviews that have become overdue. */
+/** Reload the queue if it has changed, and mark reviews that have become overdue. */
 export async function showReviews(overview) {
   now = overview.time * 1000;
   if (waiting.filter(isLate).length !== $("review-list").querySelectorAll(".bad").length) drawQueue();
@@ -98,7 +98,7 @@ export async function showReviews(overview) {
 }
 
 /**
- * The rating under review, if there is one.
+ * Render the rating under review, if there is one.
  * @param {api.Review} review
  */
 function ratingOf({ rating }) {
@@ -125,7 +125,7 @@ function evidenceOf({ review, decision }) {
   );
 }
 
-/** Open a review. Claiming it shows the evidence, and reserves it for this reviewer for a while. */
+/** Open a review. Claiming it reveals the evidence and temporarily reserves it for this reviewer. */
 export async function showReview(target) {
   const box = $("review");
   box.replaceChildren();
@@ -179,7 +179,7 @@ function resultsOf(review) {
 /** @param {api.Review} review */
 function decisionForm(review) {
   const aboutAccount = review.kind === "REVIEW_KIND_STANDING";
-  // No result is chosen at first: the reviewer decides, not a default.
+  // No result is preselected, so that the reviewer has to make a deliberate choice.
   const options = [["", gettext("Choose a result")], ...resultsOf(review)];
   const result = choice(
     {

@@ -1,5 +1,4 @@
-// The search for jobs, couriers, clients and zones. It starts while the operator types, and takes the place of the job
-// list.
+// Search-as-you-type for jobs, couriers, clients and zones. The results replace the job list.
 import { linkTo, onChoice } from "/assets/desk/address.js";
 import { learnNames, nameOf } from "/assets/desk/board.js";
 import { afterAction } from "/assets/desk/changes.js";
@@ -69,20 +68,20 @@ async function find(text) {
   return [[...rows, ...together], rows.length ? counted : gettext("Nothing found.")];
 }
 
-/** Show the results for the text in the field, or the job list if it is empty. */
+/** Show the results for the current query, or the job list if the query is empty. */
 async function search() {
   const text = $("find").value.trim();
   const own = ++latest;
   clearTimeout(timer);
   const [rows, sentence] = text ? await find(text).catch((problem) => [[], problem.message]) : [[], ""];
-  if (own !== latest) return; // the text has changed since
+  if (own !== latest) return; // superseded by a newer search
   $("found").replaceChildren(...rows);
   $("found-text").textContent = sentence;
   $("results").hidden = !text;
   $("groups").hidden = Boolean(text);
 }
 
-/** Go through the rows of a column with the arrow keys. */
+/** Move the focus through a column's rows with the arrow keys. */
 function move(event) {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (!step) return;

@@ -1,4 +1,4 @@
-// The checkboxes of scheduled jobs, and the bar below the job list that acts on the selected ones.
+// Checkboxes for scheduled jobs, and the bar below the job list with actions for the selected jobs.
 import { actionButtons, CHOICES_OF_COURIER } from "/assets/desk/actions.js";
 import { linkTo } from "/assets/desk/address.js";
 import { afterAction } from "/assets/desk/changes.js";
@@ -50,7 +50,7 @@ function selectionBar(jobs) {
   );
 }
 
-/** Update the checkboxes and the bar. ``jobs``: those that have a checkbox, in list order. */
+/** Update the checkboxes and the bar. `jobs` are the selectable jobs, in list order. */
 export function showSelection(jobs = selectable) {
   selectable = jobs;
   for (const checkbox of $("groups").querySelectorAll("input")) checkbox.checked = selectedIds.has(checkbox.value);

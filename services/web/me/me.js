@@ -1,4 +1,4 @@
-// The worker's page: hours, pay and decisions of the signed-in person, loaded again when the feed reports a change.
+// The worker's page: the signed-in person's hours, pay and decisions. It reloads whenever the feed reports a change.
 import { ACCOUNTS, COURIER_CASH } from "/assets/shared/accounts.js";
 import { ask, feed, inMarket, loadMarket, requestId } from "/assets/shared/calls.js";
 import * as charts from "/assets/shared/charts.js";
@@ -28,7 +28,7 @@ import { openVehicle } from "/assets/shared/vehicle.js";
 import { saveProof, witness, witnessTimesheet } from "/assets/shared/witness.js";
 
 const PAGE = 20;
-// decisions: all loaded decisions by id, newest first. nextPage: the token of the page after them.
+// `decisions` has the loaded decisions by ID, newest first. `nextPage` is the page token for older ones.
 let me = "";
 /** @type {api.GetStatementResponse} */
 let statement = null;
@@ -37,7 +37,7 @@ let nextPage = "";
 let busy = false;
 let again = false;
 
-// What the measures with a researcher's name mean for a courier, by slug.
+// Plain-language explanations for measures with academic names, keyed by slug.
 const MEANINGS = {
   utilisation: gettext("Share of your online time on jobs"),
   unpaid_time: gettext("Share of your online time without pay"),
@@ -54,13 +54,13 @@ const lineOf = (line) => words(line.kind.replace("PRICE_LINE_KIND_", "").toLower
 
 // --- hours and pay
 
-// Less time says nothing about an hour. The measures below have the same limit.
+// An hourly rate is meaningless for less time than this. The measures below use the same threshold.
 const MIN_DURATION_S = 60;
 const hourly = (amount, spent) => (spent < MIN_DURATION_S ? "–" : moneyOf(amount));
 
 const monthField = monthInput({ "aria-label": gettext("Month"), min: "2000-01", required: true, hidden: true });
 const showsMonth = () => $("period").value === "PERIOD_LENGTH_MONTH";
-/** A day of the chosen period. */
+/** Return a date within the selected period. */
 const chosenDate = () =>
   showsMonth() && monthField.validity.valid ? `${monthField.value}-01` : localDate(market.time);
 
@@ -90,7 +90,7 @@ async function loadStatement() {
     [gettext("of which tips"), moneyOf(tips)],
     [gettext("jobs"), String(jobs ?? 0)],
     ...(held?.minorUnits ? [[gettext("held for a review"), moneyOf(held)]] : []),
-    // Wages follow the timesheet, whose hours can differ from the time online.
+    // Omit the rates for wages, which are based on timesheet hours that can differ from the time online.
     ...(lines.some(({ kind }) => kind === "PRICE_LINE_KIND_WAGES") ? [] : rates),
   ]);
   drawJobs(lines, currency);
@@ -143,7 +143,7 @@ const SIGNED = gettext(
 );
 
 /**
- * The first check can take seconds. Until then, the receipt is invisible and keeps its space.
+ * Render the receipt. The first verification can take seconds, so the receipt stays invisible but reserves its space.
  * @param {api.GetStatementResponse} checkedStatement
  */
 async function drawReceipt(checkedStatement) {
@@ -250,10 +250,10 @@ async function loadTimesheet() {
 
 // --- where to wait
 
-// The statuses for a courier who has never been online, and for one who is offline or has a job.
+// The HTTP statuses returned for a courier who has never been online, and for one who is offline or has a job.
 const NOT_FREE = [404, 400];
 
-/** Ask only on a click, because advice is recorded, and counts the courier in the advised area. */
+/** Request advice. This needs a click, because advice is logged and counts the courier towards the advised area. */
 async function askAdvice() {
   try {
     const { advice, text } = await ask("CourierService/RequestAdvice", { requestId: requestId(), courierId: me });
@@ -275,7 +275,7 @@ async function askAdvice() {
 
 // --- decisions
 
-/** Run an action on decisions, and show its error above the list. */
+/** Run an action on decisions, and show any error above the list. */
 async function attempt(action) {
   $("decisions-error").textContent = "";
   try {
@@ -306,7 +306,7 @@ function row(summary) {
 
 function drawDecisions() {
   if (!$("decisions").contains(document.activeElement))
-    // Keep the list while it has the keyboard focus.
+    // Don't redraw the list while it has keyboard focus.
     $("decisions").replaceChildren(...[...decisions.values()].map(row));
   $("more").hidden = !nextPage;
 }
@@ -315,11 +315,11 @@ const listDecisions = (pageToken) =>
   ask("TransparencyService/ListDecisions", { personId: me, pageSize: PAGE, pageToken });
 const byId = (rows) => rows.map((summary) => [summary.decisionId, summary]);
 
-/** Put the newest decisions before the loaded ones. */
+/** Fetch the newest decisions and prepend them to the loaded ones. */
 async function loadDecisions() {
   const page = await listDecisions("");
   const newest = page.decisions ?? [];
-  // If none of them is loaded, decisions may be missing between them and the loaded ones.
+  // If the new page doesn't overlap the loaded decisions, there may be a gap between them, so start again.
   if (!newest.some((summary) => decisions.has(summary.decisionId))) {
     decisions.clear();
     nextPage = page.nextPageToken ?? "";
@@ -405,7 +405,7 @@ async function loadMeasures() {
     .join(" ");
 }
 
-// --- all together
+// --- loading
 
 async function load() {
   if (busy) {
@@ -426,7 +426,7 @@ async function load() {
     .find((error) => error && error.code !== "not_found");
   $("problem").textContent = problem?.message ?? "";
   busy = false;
-  drawDecisions(); // last, because the parts above it would move its buttons during a tap
+  drawDecisions(); // draw last, or the sections above could shift its buttons mid-tap
   if (again) {
     again = false;
     await load();
@@ -449,11 +449,11 @@ monthField.addEventListener("change", () => monthField.validity.valid && load())
 $("ask-advice").addEventListener("click", askAdvice);
 $("edit-vehicle").addEventListener("click", () => openVehicle(me, true));
 $("more").addEventListener("click", () => attempt(loadOlder));
-// Staff who also work or order see this page as other couriers and clients do.
+// Staff who are also couriers or clients see this page like any other courier or client.
 const viewer = await startPage(["courier", "client"]);
 me = viewer.person_id;
 if (viewer.role !== "courier" || location.hash === "#my-decisions") $("my-decisions").setAttribute("open", "");
-await Promise.allSettled([ask("PeopleService/GetProfile", { personId: me }), loadMarket()]); // for the name and the rides
+await Promise.allSettled([ask("PeopleService/GetProfile", { personId: me }), loadMarket()]); // for nameOf and hasRides
 $("riders").hidden = viewer.role !== "courier" || !market.hasRides;
 $("worker-name").textContent = nameOf(me);
 for (const part of document.querySelectorAll("[data-work]")) part.toggleAttribute("hidden", viewer.role !== "courier");

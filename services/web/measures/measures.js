@@ -1,5 +1,5 @@
-// The page of the couriers' representatives: the policy, documents and measures of the whole market. It shows no single
-// people.
+// The page for courier representatives: the policy, documents and market-wide measures. It shows no data about
+// individuals.
 import { startBoards } from "/assets/boards/boards.js";
 import { ask, loadMarket } from "/assets/shared/calls.js";
 import { $, choice, copyField, el, field, monthInput } from "/assets/shared/elements.js";

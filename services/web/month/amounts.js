@@ -1,28 +1,28 @@
-// The amounts of a month (MonthAmounts) as columns of a table.
+// Renders a month's amounts (MonthAmounts) as table columns.
 import { COURIER_CASH } from "/assets/shared/accounts.js";
 import { el } from "/assets/shared/elements.js";
 import { gettext, locale } from "/assets/shared/language.js";
 import { market, minorUnits, money } from "/assets/shared/money.js";
 
 export const CLIENT = "ACCOUNT_CLIENT";
-/** For each account of cash, the account against which it can be netted. */
+/** Maps each cash account to the account that it can be netted against. */
 export const NETS_AGAINST = { ACCOUNT_COURIER_CASH: "ACCOUNT_COURIER", ACCOUNT_CLIENT_CASH: CLIENT };
 
-/** Whether the person owes an amount above 0 in an account. Otherwise it is owed to them. */
+/** Return whether a positive amount in this account is owed by the person, rather than to them. */
 export const isDebt = (account) => [CLIENT, COURIER_CASH].includes(account);
 
 export const amountText = (amount) => money(amount, market.currency);
 export const nameOf = (period) => period.displayName || period.personId;
 
-/** An amount as people type it: without the currency, and without separators of thousands. */
+/** Format an amount for an input field, without the currency or thousands separators. */
 export const typedAmount = (amount, { digits } = market.currency) =>
   new Intl.NumberFormat(locale, { minimumFractionDigits: digits, useGrouping: false, numberingSystem: "latn" }).format(
     /** @type {`${number}`} */ (`${minorUnits(amount)}e-${digits}`),
   );
 
 /**
- * Return the [name, heading] of the columns in which any of the rows has an amount. The fares or the pay and the total
- * are always there, if the account has them.
+ * Return [name, heading] for each column in which any row has an amount. The total is always included, and so are the
+ * fares or pay unless it is a cash account.
  */
 export function columnsOf(account, rows) {
   const columns = {
@@ -53,18 +53,18 @@ export function columnsOf(account, rows) {
 
 const KINDS = { total: "sum", tax: "aside", held: "aside" };
 
-/** Return the heads of the columns for `table`. */
+/** Return the column headers for `table`. */
 export const headsOf = (columns) =>
   columns.map(([name, heading]) => [heading, `number amount ${KINDS[name] ?? "part"}`]);
 
-/** Return the cells of a row's amounts for `table`. Amounts of 0 are left blank, except the total. */
+/** Return a row's amount cells for `table`. Zero amounts are left blank, except for the total. */
 export const cellsOf = (columns, amounts) =>
   columns.map(([name]) => [
     minorUnits(amounts[name]) || name === "total" ? amountText(amounts[name]) : "",
     `number amount ${KINDS[name] ?? "part"}`,
   ]);
 
-/** Put a table into a box that scrolls sideways, also by keyboard. ``hasSums``: its last row holds the sums. */
+/** Wrap a table in a keyboard-accessible box that scrolls horizontally. Set `hasSums` if its last row has totals. */
 export function framed(table, hasSums) {
   table.caption.className = "unseen";
   if (hasSums) table.createTFoot().append(table.tBodies[0].lastElementChild);

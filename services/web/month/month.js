@@ -1,4 +1,4 @@
-// The desk's tab "Month": the fares, the pay and the cash of each person.
+// The desk's Month tab: each person's fares, pay and cash.
 import {
   amountText,
   CLIENT,
@@ -39,16 +39,16 @@ const TITLES = {
   ACCOUNT_COURIER_CASH: gettext("Cash that couriers hold"),
   ACCOUNT_CLIENT_CASH: gettext("Cash that we hold for clients"),
 };
-// A table begins with this many rows, so that a large market stays fast.
+// Tables initially show only this many rows, to keep the page fast in a large market.
 const FIRST_ROWS = 100;
 const names = new Intl.Collator(locale, { numeric: true });
 /** @param {api.Period} period */
 const isOpen = (period) => minorUnits(period.amounts.open) !== 0n;
 
-// The month that the viewer has chosen; empty for the present one.
+// The selected month, or an empty string for the current month.
 let chosen = "";
 
-/** Fill an empty container with the month. */
+/** Render the Month tab in an empty container. */
 export async function showMonth(container) {
   const error = errorLine();
   const heading = el("h2", { tabindex: "-1", "aria-live": "polite" });
@@ -183,7 +183,7 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
     ];
   const of = (account) => totals.find((total) => total.account === account)?.amounts ?? {};
   const [clients, couriers, cash] = [CLIENT, "ACCOUNT_COURIER", COURIER_CASH].map(of);
-  // Above 0, the market gets the amount. Below 0, it pays.
+  // In `due`, positive amounts are owed to the market and negative amounts are owed by it.
   const list = el("dl", { class: "figures card" });
   const due = periods.map(({ account, amounts }) => minorUnits(amounts.open) * (isDebt(account) ? 1n : -1n));
   figures(
@@ -216,7 +216,7 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
 }
 
 /**
- * Create the table of one account. ``limit``: the most rows to show.
+ * Create the table for one account, with at most `limit` rows.
  * @param {string} month
  * @param {api.MonthTotal} total
  * @param {api.Period[]} periods
@@ -305,7 +305,7 @@ function stateOf(period, { settling, open }) {
   );
 }
 
-/** Show the balances over all months, so that no earlier month is forgotten. */
+/** Show the open balances across all months, so that earlier months aren't overlooked. */
 async function openAccounts() {
   const [{ accounts }, { profiles }] = await Promise.all([
     wholeList("OperationsService/ListOpenAccounts", {}, "accounts"),

@@ -1,4 +1,4 @@
-// A dialog with one person's period: its jobs and entries, and forms for a payment, a write-off or a reversal.
+// The dialog for one person's period: its jobs and ledger entries, and forms for payments, write-offs and reversals.
 import {
   amountText,
   CLIENT,
@@ -21,7 +21,7 @@ import { AMOUNT, minorUnits, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
 
 /**
- * Open a Period of a month. ``reload()``: shows the month again.
+ * Open the dialog for one of a month's periods. `reload()` refreshes the Month tab.
  * @param {string} month
  * @param {api.Period} period
  */
@@ -50,7 +50,7 @@ export async function openPeriod(month, period, reload) {
     "wide",
   );
   await attempting(error, async () => {
-    // The period is read again, so that the form settles what the lines show.
+    // Refetch the period, so that the form settles exactly the amount that the lines show.
     const [{ periods }, all] = await Promise.all([
       wholeList("PayService/GetMonth", { month, personId }, "periods"),
       wholeList("PayService/ListMonthLines", { month, personId }, "lines"),
@@ -87,12 +87,12 @@ export async function openPeriod(month, period, reload) {
 }
 
 /**
- * Return the button that reverses the entry of a line, if it can be reversed.
+ * Return the button that reverses a line's ledger entry, if it can be reversed.
  * @param {api.MonthLine} line
  */
 function reversalOf({ personId, entrySequence: sequence, reversed, amounts }, close, reload) {
   if (reversed) return badge(gettext("reversed"));
-  // A narrow screen hides the columns of these amounts.
+  // Put the amount on the button, because narrow screens hide these columns.
   const amount = amountText(amounts.payments ?? amounts.writeOffs ?? amounts.netted);
   const askForReason = () => {
     const error = errorLine();

@@ -75,7 +75,7 @@ export function policyPreview() {
   }
 
   /**
-   * Load the preview. Resolves to false only if it has nothing to review. A failure is shown instead of thrown.
+   * Load the preview. Resolves to false only if there is nothing to review. Errors are displayed rather than thrown.
    * @param {api.Policy} policy
    */
   async function show(policy) {
@@ -84,7 +84,7 @@ export function policyPreview() {
     const { signal } = request;
     element.append(note(gettext("Repricing the last 30 days. This can take a minute.")));
     try {
-      await wholeList("PeopleService/ListProfiles", { role: "courier" }, "profiles"); // for the names
+      await wholeList("PeopleService/ListProfiles", { role: "courier" }, "profiles"); // caches the couriers' names
       const { preview = {} } = await ask("OversightService/PreviewPolicy", { policy }, signal);
       const parameters = preview.unevaluatedParameters?.join(", ");
       element.replaceChildren(...(preview.couriers ? describeWork(preview) : []));

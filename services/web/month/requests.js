@@ -1,4 +1,4 @@
-// Read, export and settle a month.
+// Requests for reading, exporting and settling a month.
 
 import { ask, requestId } from "/assets/shared/calls.js";
 import { saveFile } from "/assets/shared/elements.js";
@@ -9,7 +9,7 @@ import { viewerId } from "/assets/shared/session.js";
 const PAGE_SIZE = 500;
 
 /**
- * Call a method once for each of its pages, and return the responses.
+ * Fetch every page of a paginated method, and return the responses.
  * @template {api.Method} M
  * @param {M} method
  * @param {api.Request<M>} request
@@ -24,7 +24,7 @@ export async function pagesOf(method, request) {
 }
 
 /**
- * Return the first page of a list, with the items of all pages in its field ``name``.
+ * Fetch every page of a list. Return the first response, with the items from all pages merged into its `name` field.
  * @template {api.Method} M
  * @param {M} method
  * @param {api.Request<M>} request
@@ -36,7 +36,7 @@ export async function wholeList(method, request, name) {
   return { ...pages[0], [name]: pages.flatMap((page) => page[name] ?? []) };
 }
 
-/** Save a month as a CSV file, in the form that spreadsheets expect in the page's language. */
+/** Download a month as a CSV file, in the format that spreadsheets expect for the page's language. */
 export async function download(month, byJob, personId = "") {
   const pages = await pagesOf("PayService/ExportMonth", { month, personId, byJob, decimalComma: language !== "en" });
   saveFile(
@@ -47,7 +47,7 @@ export async function download(month, byJob, personId = "") {
 }
 
 /**
- * Settle periods with the amounts that the page shows. ``partMinorUnits``: only this much of each.
+ * Settle periods for the amounts that the page shows. If `partMinorUnits` is set, settle only that much of each.
  * @param {string} month
  * @param {api.Period[]} openPeriods
  * @param {{ partMinorUnits?: string, reference?: string, release?: boolean, net?: boolean }} options

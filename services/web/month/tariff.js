@@ -1,4 +1,4 @@
-// Dialogs in which an operator edits the tariffs and the wage of the market, or gives a client their own.
+// Dialogs for editing the market's tariffs and hourly wage, and for giving a client a custom tariff.
 import { typedAmount } from "/assets/month/amounts.js";
 import { policyPreview } from "/assets/month/policy_preview.js";
 import { tariffEditor } from "/assets/month/tariff_editor.js";
@@ -16,7 +16,7 @@ const OWN = {
 };
 
 /**
- * Return a title with the name of a tariff, which tells it from the others of its kind.
+ * Append a tariff's name to a title, to distinguish it from other tariffs of the same kind.
  * @param {string} title
  * @param {api.Tariff} tariff
  */
@@ -27,7 +27,7 @@ async function zoneNames() {
   return [...new Set(features.map(({ properties }) => properties?.name).filter(Boolean))];
 }
 
-/** Return the dialog. ``save()``: resolves to the sentence that confirms it, or to an empty text to stay open. */
+/** Open and return a form dialog. `save()` resolves to a confirmation message, or to "" to keep the dialog open. */
 function openForm(title, hint, content, version, save) {
   const error = errorLine();
   const onsubmit = attempting(error, async () => {
@@ -55,7 +55,7 @@ function openForm(title, hint, content, version, save) {
   return dialog;
 }
 
-/** Open the tariff of a client. Throws if it cannot be read. */
+/** Open the editor for a client's tariff. Throws if the tariff can't be loaded. */
 export async function openTariff(clientId) {
   const [policy, zones, { tariff }, { profile }] = await Promise.all([
     loadMarket(),
@@ -100,7 +100,7 @@ export async function openTariff(clientId) {
   });
 }
 
-/** Return the policy to edit. A publication replaces an announced one, so it keeps its changes and a later date. */
+/** Return the policy to edit. Publishing replaces an announced policy, so keep its changes and any later start date. */
 async function latestPolicy() {
   const { policy, announced } = await ask("OversightService/GetPolicy");
   const notice = seconds(policy.noticePeriod);
@@ -108,7 +108,7 @@ async function latestPolicy() {
   return { policy: announced?.policy ?? policy, notice, effectiveTime: isLater ? announced.effectiveTime : undefined };
 }
 
-/** Open a form that publishes ``read()`` as the part ``name`` of the policy. ``edited``: from latestPolicy. */
+/** Open a form that publishes the result of `read()` as the policy's `name` field. `edited` comes from latestPolicy. */
 function openPolicyForm({ title, hint, content, name, read }, edited, onPublished) {
   const wait = edited.effectiveTime ? epoch(edited.effectiveTime) - market.time : edited.notice;
   const start = wait
@@ -146,7 +146,7 @@ function openPolicyForm({ title, hint, content, name, read }, edited, onPublishe
   });
 }
 
-/** Open the market's tariffs. ``name``: fares or pays. Throws if they cannot be read. */
+/** Open the editor for the market's tariffs. `name` is "fares" or "pays". Throws if they can't be loaded. */
 export async function openMarketTariff(name, onPublished) {
   const [edited, zones] = await Promise.all([latestPolicy(), zoneNames()]);
   const editors = edited.policy[name].map((tariff) => tariffEditor(titleOf(KINDS[tariff.kind], tariff), tariff, zones));
@@ -160,7 +160,7 @@ export async function openMarketTariff(name, onPublished) {
   openPolicyForm(form, edited, onPublished);
 }
 
-/** Open the market's hourly wage. Throws if it cannot be read. */
+/** Open the editor for the market's hourly wage. Throws if the policy can't be loaded. */
 export async function openMarketWage(onPublished) {
   const edited = await latestPolicy();
   const { employment } = edited.policy;

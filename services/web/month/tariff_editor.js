@@ -1,4 +1,4 @@
-// The fields of one tariff, beside example prices that the server computes from them.
+// The editor for one tariff, with example prices that the server computes as the fields change.
 import { typedAmount } from "/assets/month/amounts.js";
 import { ask } from "/assets/shared/calls.js";
 import { button, choice, el, field, iconButton, table } from "/assets/shared/elements.js";
@@ -9,7 +9,7 @@ import { AMOUNT, market, minorUnitsOf, money } from "/assets/shared/money.js";
 const PAUSE_MS = 250;
 const DELIVERY = "JOB_KIND_DELIVERY";
 
-// The types of fields: how to create the control for a value, and how to read its text.
+// Field types. Each defines how to create a control for a value, and how to parse the control's text.
 const numberInput = (value, max, step) => el("input", { type: "number", min: 0, max, step, required: true, value });
 const MONEY = {
   create: (value) => el("input", { ...AMOUNT, required: true, value: typedAmount(value) }),
@@ -58,7 +58,7 @@ const FLAT = {
   read: Boolean,
 };
 
-/** Create the fields of a record. ``columns``: [name, label, type]. ``usual``: the amounts to show as hints. */
+/** Create the fields for a record. Each of `columns` is [name, label, type]. `usual` has amounts to show as hints. */
 function fieldsOf(columns, record, usual) {
   const controls = columns.map(([name, , type]) => type.create(record[name]));
   const hint = (name) => gettext("Policy: {amount}", { amount: money(usual[name], market.currency) });
@@ -70,7 +70,7 @@ function fieldsOf(columns, record, usual) {
   };
 }
 
-/** Create a list of records that people can add to and remove from. */
+/** Create an editable list of records, with buttons to add and remove rows. */
 function listOf(label, hint, columns, records, changed) {
   const rows = new Set();
   const add = (record) => {
@@ -97,7 +97,7 @@ function listOf(label, hint, columns, records, changed) {
 }
 
 /**
- * Return [description, ExampleJob] for some jobs that show the parts of a tariff.
+ * Return [description, ExampleJob] pairs that illustrate each component of a tariff.
  * @param {api.Tariff} tariff
  */
 function examplesOf({ kind, zonePrices, distanceBands, urgent }) {
@@ -140,8 +140,8 @@ async function pricedExamples(tariff) {
 }
 
 /**
- * Create the editor of a Tariff, which `read()` returns. ``zones``: the names of the market's zones. ``usual``: the
- * tariff that it replaces for a client.
+ * Create a tariff editor, whose `read()` returns the edited Tariff. `zones` lists the market's zone names. For a
+ * client's custom tariff, `usual` is the tariff that it overrides.
  * @param {string} label
  * @param {api.Tariff} tariff
  */

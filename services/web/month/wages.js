@@ -1,4 +1,4 @@
-// The hours and gross wages of a month, and the correction of a timesheet.
+// A month's hours and gross wages, and the dialogs for correcting timesheets.
 import { amountText, framed, nameOf } from "/assets/month/amounts.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import {
@@ -18,7 +18,7 @@ import { viewerId } from "/assets/shared/session.js";
 import { hoursText, shiftTimes, timesheet } from "/assets/shared/timesheet.js";
 
 /**
- * Create the table of wages, or nothing if there are none. ``reload()``: reads the month again.
+ * Create the wages table, or return an empty string if there are no wages. `reload()` refreshes the Month tab.
  * @param {api.GetMonthResponse} response
  */
 export function wagesSection({ month, wages = [] }, reload) {
@@ -45,10 +45,10 @@ export function wagesSection({ month, wages = [] }, reload) {
   );
 }
 
-/** Show a courier's timesheet. ``month``: empty for the present one. ``changed()``: runs after a correction. */
+/** Open a courier's timesheet. `month` defaults to the current month. `changed()` is called after a correction. */
 export function openTimesheet(person, month = "", changed = () => {}) {
   const [body, error] = [el("div", { class: "stack" }), errorLine()];
-  // The form proposes what the courier's phone has reported.
+  // Prefill the form with the times that the courier's phone reported.
   const correct = (shift) => () =>
     openCorrection(person.personId, { ...shift, ...shift.claim }, (saved) => Promise.all([show(saved), changed()]));
   const show = (chosen) => {
@@ -75,7 +75,7 @@ export function openTimesheet(person, month = "", changed = () => {}) {
 /**
  * @param {string} courierId
  * @param {api.Shift} shift
- * @param {(month: string) => Promise<unknown>} done Gets the month of the saved shift.
+ * @param {(month: string) => Promise<unknown>} done Called with the month of the saved shift.
  */
 function openCorrection(courierId, shift, done) {
   const [start, end] = [shift.startTime, shift.endTime].map((time) =>
@@ -83,7 +83,7 @@ function openCorrection(courierId, shift, done) {
   );
   const breaks = el("input", { type: "number", min: "0", value: String(Math.round(seconds(shift.breaks) / 60)) });
   const [reason, error] = [el("input", { required: true, maxlength: 400 }), errorLine()];
-  // A value that stays keeps its seconds, and its side of a change of the clocks.
+  // Reuse the original value of an unchanged field, to preserve its seconds and its UTC offset around a DST change.
   const stays = (input) => input.value === input.defaultValue;
   const timeOf = (input, time) => (stays(input) ? time : timestamp(typedTime(input.value)));
   const onsubmit = attempting(error, async () => {

@@ -16,7 +16,7 @@ function refuse(problem) {
 
 /** @param {api.Job} ride */
 function openTip({ jobId, clientId }, done) {
-  const id = requestId(); // a second attempt gives no second tip
+  const id = requestId(); // reuse the ID, so that a retry doesn't tip twice
   const amount = el("input", { ...AMOUNT, required: true, autofocus: true });
   const error = errorLine();
   const onsubmit = attempting(error, async () => {
@@ -54,7 +54,7 @@ function openRating({ jobId, clientId }) {
 }
 
 /**
- * Open the contest of the latest decision on a ride's price. A change and a cancellation fee each have their own.
+ * Open the form to contest a ride's latest price decision. Changes and cancellation fees are separate decisions.
  * @param {api.Job} ride
  */
 async function openContest({ jobId, clientId, priceDecisionId, change }) {
@@ -77,7 +77,7 @@ async function openContest({ jobId, clientId, priceDecisionId, change }) {
 }
 
 /**
- * Return the buttons that an ended ride has now. ``done()``: runs after a tip. ``error``: the line for errors.
+ * Return the buttons currently available for a finished ride. `done()` is called after a tip. Errors go in `error`.
  * @param {api.Job} ride
  * @param {api.Policy} policy
  */

@@ -1,4 +1,4 @@
-// The columns of an imported file: the choice of what each one is, and the values that the server has read in a row.
+// Column mapping for an imported file, and the display of the values that the server parsed from each row.
 import { AMOUNTS } from "/assets/shared/amounts.js";
 import { choice, el, field } from "/assets/shared/elements.js";
 import { shortTime } from "/assets/shared/formats.js";
@@ -6,7 +6,7 @@ import { gettext, language } from "/assets/shared/language.js";
 import { market, minorUnits, money } from "/assets/shared/money.js";
 import { bookedTimeOf } from "/assets/shared/stops.js";
 
-// The amounts of a load that are whole numbers. Their columns have the names of their fields.
+// The load amounts that are whole numbers. Their columns are named after their fields.
 const COUNTS = AMOUNTS.filter(({ unit }) => unit === 1);
 const NAMES = {
   "": gettext("Do not import"),
@@ -41,7 +41,7 @@ const NAMES = {
 };
 const kilograms = new Intl.NumberFormat(language, { style: "unit", unit: "kilogram" });
 
-/** Lets the viewer say what each column is. `chosen`: their choices, the latest last. */
+/** Lets the user map each column to a field. `chosen` lists their choices, most recent last. */
 export class ColumnChoices {
   chosen = [];
   #fields = el("div", { class: "meanings" });
@@ -54,25 +54,25 @@ export class ColumnChoices {
     this.#fields,
   );
 
-  /** ``hasClients``: a column can name the client. ``changed()``: runs after each choice. */
+  /** `hasClients` is whether a column can specify the client. `changed()` is called after each choice. */
   constructor(hasClients, changed) {
     this.options = Object.entries(NAMES).filter(([key]) => hasClients || key !== "client");
     this.changed = changed;
   }
 
-  /** Forget the choices, for another client. */
+  /** Clear the choices when the client changes. */
   reset() {
     this.chosen = [];
     this.show({});
   }
 
-  /** Forget the columns without a name, which can be anything in another file. */
+  /** Clear the choices for unnamed columns, which could mean something else in the next file. */
   nextFile() {
     this.chosen = this.chosen.filter(({ heading }) => !/^#\d+$/.test(heading));
   }
 
   /**
-   * Show the columns of a response: the guessed ones, then the unknown ones. For the same columns, the fields keep place and focus.
+   * Show a response's columns: guessed ones first, then unknown ones. If they are unchanged, fields keep their focus.
    * @param {api.ImportJobsResponse} response
    */
   show({ columns = [], ignoredColumns = [], guessedColumns = [] }) {
@@ -104,7 +104,7 @@ export class ColumnChoices {
 }
 
 /**
- * Create the lines with each time and amount of a row, and with its client unless that is ``usualClientId``.
+ * Create a line for each of a row's parsed times and amounts, and for its client unless that is `usualClientId`.
  * @param {api.ImportedRow} row
  */
 export function understood({ spec, clientId }, usualClientId) {
@@ -127,7 +127,7 @@ export function understood({ spec, clientId }, usualClientId) {
 }
 
 /**
- * Create the line with a value of a job, and the one that its row has instead.
+ * Create a line that shows a job's current value and the new value from its row.
  * @param {api.RowDifference} difference
  */
 export function differenceLine({ field: key, old, new: updated }) {

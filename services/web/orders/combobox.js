@@ -1,12 +1,12 @@
-// A text field that suggests options while somebody types (the ARIA pattern "combobox with list autocomplete").
+// A text field that suggests options as the user types (the ARIA "combobox with list autocomplete" pattern).
 import { el, field } from "/assets/shared/elements.js";
 
 const PAUSE_MS = 180;
 
 /**
- * Create the field. ``search(text, signal)`` resolves to options, [{title, detail, value}], or to a sentence that says
- * why there are none. ``chosen(value)`` runs for a choice, and with null when the text changes. Enter and Tab choose
- * the marked option.
+ * Create a combobox. `search(text, signal)` resolves to an array of {title, detail, value} options, or to a message
+ * explaining why there are none. `chosen(value)` is called on selection, and with null when the text changes. Enter
+ * and Tab select the highlighted option.
  */
 export function combobox(label, input, search, chosen) {
   const made = field(label, input);
@@ -73,7 +73,7 @@ export function combobox(label, input, search, chosen) {
     }, delayMs);
   }
 
-  /** Mark the next option, or with a ``step`` of -1 the previous one. A closed list opens instead. */
+  /** Highlight the next option, or the previous one if `step` is -1. If the list is closed, open it instead. */
   function move(step) {
     if (list.hidden) {
       suggest(0);
@@ -92,7 +92,7 @@ export function combobox(label, input, search, chosen) {
     if (list.hidden && !input.value) suggest(0);
   });
   input.addEventListener("blur", () => show([]));
-  list.addEventListener("mousedown", (event) => event.preventDefault()); // the focus stays in the field
+  list.addEventListener("mousedown", (event) => event.preventDefault()); // keep the focus in the input
   input.addEventListener("keydown", (event) => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     const isOpen = !list.hidden || searching;

@@ -1,4 +1,4 @@
-// What the order form needs to edit a job, or to order it again.
+// Order form support for editing a job or ordering it again.
 import { reasonOf } from "/assets/orders/fields.js";
 import { wordsOf } from "/assets/orders/words.js";
 import { ask, requestId } from "/assets/shared/calls.js";
@@ -24,7 +24,7 @@ const picked = (record, names) =>
   /** @type {Partial<T>} */ (Object.fromEntries(names.map((name) => [name, record[name]])));
 
 /**
- * Return the JobSpec of a job as it is now. ``isAgain``: for a new job, without the times and the reference.
+ * Return a job's current JobSpec. If `isAgain` is set, omit the times and the reference, for use in a new order.
  * @param {api.Job} job
  * @returns {Partial<api.JobSpec>}
  */
@@ -55,7 +55,7 @@ export function orderOf(job, isAgain) {
   };
 }
 
-/** Prices and makes the change of a job. Its `element` has an operator's choices. */
+/** Quotes and applies a change to a job. Its `element` contains the operator-only options. */
 export class JobEdit {
   /** @param {api.Job} job */
   constructor(job) {
@@ -70,7 +70,7 @@ export class JobEdit {
     );
   }
 
-  /** Return the terms after the change, with `notes` on its consequences. Without a `change`, nothing differs. */
+  /** Return the new terms, with `notes` on the consequences. The result has no `change` if nothing would change. */
   async quote(request) {
     /** @type {api.QuoteChangeResponse} */
     const { change } = await ask("JobService/QuoteChange", {
@@ -97,7 +97,7 @@ export class JobEdit {
   }
 
   /**
-   * Make a quoted change, whose delays the viewer has seen. Return the response.
+   * Apply a quoted change and return the response. The user must already have seen any delays that it causes.
    * @param {api.QuoteChangeResponse} response
    */
   async accept({ change }, id) {
@@ -112,7 +112,7 @@ export class JobEdit {
 }
 
 /**
- * Say what has become of the last change of a job, unless it is in force.
+ * Return a message about the status of a job's latest change, unless that change has taken effect.
  * @param {api.Job} job
  */
 export const changeSentence = ({ kind, change }) => wordsOf(kind)[change?.state];

@@ -1,4 +1,4 @@
-// What forms share: the fields for a client, an address and the kind of job, and the texts of errors.
+// Shared form components: the client, address and job kind fields, and error messages.
 import { combobox } from "/assets/orders/combobox.js";
 import { ask, requestId } from "/assets/shared/calls.js";
 import { choice, el, field, PHONE } from "/assets/shared/elements.js";
@@ -12,7 +12,7 @@ const POSITION = /^(-?\d+\.\d+)\s*[,; ]\s*(-?\d+\.\d+)$/;
 // --- Errors
 
 const PAST = gettext("This time has passed. Choose a later one.");
-// By the reason of an error. For other reasons, the server's English sentence says more than a translation could.
+// Translated messages by error reason. For other reasons, the server's English message is more specific.
 const SENTENCES = {
   ADDRESS_UNCLEAR: gettext("The map has no clear match for this address."),
   ADDRESS_NOT_FOUND: gettext("This address is not on the map."),
@@ -41,7 +41,7 @@ const detailOf = (problem, type) =>
 export const reasonOf = (problem) => detailOf(problem, "ErrorInfo").reason;
 
 /**
- * Return [path of a field, sentence] for each violation of a failed call. The path is empty if the error names no
+ * Return [field path, message] for each violation in a failed RPC. The path is empty if the error doesn't refer to a
  * field.
  */
 export const violationsOf = (problem) =>
@@ -52,14 +52,14 @@ export const violationsOf = (problem) =>
 // --- Places
 
 /**
- * A field whose `place` is a chosen address, or null. `isRough`: only its street is on the map. ``changed()``: runs for
- * each change by the viewer, with the contact and instructions of a chosen suggestion.
+ * An address input. `place` is the selected address or null, and `isRough` means that only its street is on the map.
+ * `changed()` is called on every user edit, with the contact details and instructions if a suggestion was selected.
  */
 export class AddressField {
   place = null;
   isRough = false;
 
-  /** ``near()``, ``clientId()``: return the position whose surroundings, and the client whose recipients, come first. */
+  /** Suggestions near the position from `near()`, and past recipients of the client from `clientId()`, rank first. */
   constructor(label, changed, near = () => undefined, clientId = () => undefined) {
     this.input = el("input", { maxlength: 200, placeholder: gettext("Street and number, or a name") });
     this.element = combobox(
@@ -80,10 +80,10 @@ export class AddressField {
   }
 }
 
-/** Fill ``inputs`` with the ``details`` of the same names. Replace earlier suggestions, but nothing that was typed. */
+/** Fill `inputs` from the matching `details`. Earlier suggestions are replaced, but typed values never are. */
 export function suggestDetails(inputs, details = {}) {
   const isTyped = (input) => input?.value && input.value !== input.dataset.suggested;
-  // The phone and the flat of an earlier recipient are wrong for their neighbour.
+  // Don't apply a previous recipient's phone and flat number to a different person at the same address.
   const isOther =
     isTyped(inputs.contactName) && details.contactName && details.contactName !== inputs.contactName.value;
   for (const name of ["contactName", "phone", "instructions"]) {
@@ -94,7 +94,7 @@ export function suggestDetails(inputs, details = {}) {
   }
 }
 
-/** An address that the viewer must choose from the suggestions. Those around the position ``near`` come first. */
+/** Create an address field that only accepts a suggestion. Addresses close to the position `near` rank first. */
 export function placeField(label, required = false, near = undefined) {
   const address = new AddressField(
     label,
@@ -102,7 +102,7 @@ export function placeField(label, required = false, near = undefined) {
       address.input.setCustomValidity(
         address.place || !address.input.value ? "" : gettext("Choose one of the suggestions."),
       );
-      if (address.place) address.element.dispatchEvent(new Event("input", { bubbles: true })); // for the preview
+      if (address.place) address.element.dispatchEvent(new Event("input", { bubbles: true })); // update the preview
     },
     () => near,
   );
@@ -138,14 +138,14 @@ async function searchAddresses(text, near, clientId, signal) {
 // --- Clients
 
 /**
- * A field whose `profile` is the chosen client, or null. An operator can also name a new one. A client sees no field.
+ * A client picker. `profile` is the selected client or null. Operators can add a new client; clients don't see it.
  */
 export class ClientField {
   /** @type {api.Profile} */
   profile = null;
   #isNew = false;
 
-  /** ``changed()``: runs when the profile has changed, also once that of ``clientId`` is loaded. */
+  /** `changed()` is called whenever the profile changes, including when the profile for `clientId` has loaded. */
   constructor(clientId, changed) {
     this.input = el("input", { maxlength: 100, placeholder: gettext("Name or phone number"), autofocus: !clientId });
     this.phone = el("input", PHONE);
@@ -173,7 +173,7 @@ export class ClientField {
         .then(chosen);
   }
 
-  /** Store a new client, and ``place`` as the client's usual pickup. */
+  /** Save the client if they are new, and save `place`, if given, as their usual pickup. */
   async save(place = undefined) {
     if (!this.#isNew && !place) return;
     const { personId, displayName } = this.profile;
@@ -184,7 +184,7 @@ export class ClientField {
   }
 }
 
-/** Return an id that people can recognise, such as cafe-nuria-3f9a2c. */
+/** Generate a human-readable ID from a name, such as cafe-nuria-3f9a2c. */
 export const newId = (name) =>
   [
     ...(name
@@ -203,11 +203,11 @@ async function searchClients(text, signal) {
   return [...known, { title: gettext("New client: {name}", { name: text }), value: { displayName: text } }];
 }
 
-// --- Kinds of job
+// --- Job kinds
 
 /**
- * Create the choice between a delivery and a ride. Its field is hidden if the market serves only one. The browser
- * remembers the choice.
+ * Create the selector for delivery or ride. It is hidden if the market serves only one kind. The selection is saved in
+ * the browser.
  * @param {api.Policy} policy
  */
 export function kindChoice(policy) {
@@ -225,7 +225,7 @@ export function kindChoice(policy) {
   return { select, element: made };
 }
 
-/** Create the choice of what a delivery carries. ``unspecified``: the text of the option that leaves it open. */
+/** Create the selector for a delivery's type of goods. `unspecified` is the label of the default option. */
 export const goodsChoice = (unspecified) =>
   choice({}, [
     ["GOODS_UNSPECIFIED", unspecified],

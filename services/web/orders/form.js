@@ -1,4 +1,4 @@
-// The form for an order, for an operator or a client. It shows the price before it places or changes the job.
+// The order form, used by operators and clients. It shows the price before placing or changing a job.
 import { typedAmount } from "/assets/month/amounts.js";
 import { changeSentence, JobEdit, orderOf } from "/assets/orders/edit.js";
 import {
@@ -52,8 +52,8 @@ const PAUSE_MS = 250;
 const TIMES = ["pickupAfter", "pickupBefore", "dropoffAfter", "dropoffBefore"];
 
 /**
- * Open the form. ``clientId``: the client, whom an operator can also choose in it. ``onPlaced(job)``: runs for each
- * placed job, and without one for a series. ``like``: a job to order again.
+ * Open the order form for the client `clientId`, which an operator can change. `onPlaced(job)` is called for each
+ * placed job, or without a job for a series. `like` is a job to order again.
  * @param {{ clientId?: string, onPlaced?: (job?: api.Job) => unknown, like?: api.Job }} options
  */
 export async function openOrderForm({ clientId = "", onPlaced = () => {}, like = null } = {}) {
@@ -68,7 +68,7 @@ export async function openOrderForm({ clientId = "", onPlaced = () => {}, like =
   }
 }
 
-/** Open the form with the present order of a job. ``onChanged()``: runs once the change is made or asked for. */
+/** Open the form to edit a job. `onChanged()` is called once the change has been applied or requested. */
 export async function openEditForm(jobId, onChanged) {
   const changed = (job) => {
     onChanged();
@@ -83,7 +83,7 @@ export async function openEditForm(jobId, onChanged) {
 }
 
 /**
- * Open the form with a series of jobs. ``onChanged()``: runs once it is changed.
+ * Open the form to edit a series. `onChanged()` is called once the change has been saved.
  * @param {api.JobSeries} series
  */
 export async function openSeriesForm(series, onChanged) {
@@ -92,7 +92,7 @@ export async function openSeriesForm(series, onChanged) {
 }
 
 /**
- * Create a field with the tracking link of a job, which appears once it is loaded.
+ * Create a field that shows a job's tracking link once it has loaded.
  * @param {api.Job} job
  */
 export function trackingField({ jobId, kind }) {
@@ -178,26 +178,26 @@ const folded = (summary, ...content) =>
   el("details", {}, el("summary", {}, summary), el("div", { class: "stack" }, ...content));
 
 class OrderForm {
-  // The address fields in the order of the trip, and the one that a click on the map fills.
+  // The address fields in trip order, and the field that a click on the map fills in.
   #stops = [];
   #aimed = null;
   #map = null;
   #dialog = null;
   #timer = 0;
-  // The price that the viewer has last seen, and the call that places the job. A second attempt repeats that call, so
-  // that it places one job.
+  // The last price shown to the user, and the pending placement request. A retry reuses that request, so that only one
+  // job is placed.
   #priced = null;
   #placing = null;
   #pickupIsUsual = false;
-  // The kind of job whose fields are shown.
+  // The job kind whose fields are currently shown.
   #shownKind = "";
 
-  // The order that the form began with, and its day. The parts for which the form has no field stay.
+  // The initial order and its day. Any parts that the form has no field for are preserved.
   /** @type {Partial<api.JobSpec>} */
   #order = {};
   #day = "";
 
-  /** ``edit``: a JobEdit, if the form changes a job. ``series``: the series that it changes. */
+  /** `edit` is a JobEdit if the form is editing a job. `series` is the series being edited, if any. */
   constructor(policy, clientId, placed, edit = null, series = null) {
     const input = (attributes) => el("input", attributes);
     const time = () => input({ type: "time" });
@@ -238,7 +238,7 @@ class OrderForm {
     this.amounts = Object.fromEntries(
       AMOUNTS.map(({ name, unit, max }) => [name, input({ type: "number", min: 0, max, step: 1 / unit })]),
     );
-    // Of a ride: the one of TIMES that is booked, or nothing.
+    // For rides, selects which of TIMES is booked. Empty means now.
     this.when = choice({ onchange: () => this.#whenChanged() }, [
       ["", gettext("Now")],
       ["pickupAfter", gettext("Pickup at a time")],
@@ -265,12 +265,12 @@ class OrderForm {
     this.hint = el("p", { class: "quiet" });
     this.canvas = el("div", { class: "map" });
     for (const control of [this.kind, this.payment, ...this.#controls()]) control.addEventListener("change", changed);
-    // "change" comes only with the next tap. The new price would move the button away from under that tap.
+    // Also reprice on "input". "change" fires only on the next tap, and the new price would move the button mid-tap.
     for (const amount of [...Object.values(this.amounts), this.inputs.agreedFareMinorUnits])
       amount.addEventListener("input", changed);
   }
 
-  /** Create the column with all that people enter. */
+  /** Create the column that contains all the inputs. */
   #entries() {
     this.pickup.element.append(this.rememberLine);
     return el(
@@ -302,7 +302,7 @@ class OrderForm {
     return /** @type {api.JobKind} */ (this.kind.value);
   }
 
-  /** Show the fields and the words of the chosen kind of job. */
+  /** Show the fields and labels for the selected job kind. */
   #showKind() {
     const { inputs } = this;
     const words = wordsOf(this.#kind);
@@ -363,7 +363,7 @@ class OrderForm {
     ];
   }
 
-  /** Show the time that a ride is booked for, and any other that a program has ordered. */
+  /** Show a ride's booked time, plus any other times that were set through the API. */
   #showRideTimes() {
     const { inputs } = this;
     for (const name of TIMES) inputs[name].parentElement.hidden = name !== this.when.value && !inputs[name].value;
@@ -382,7 +382,7 @@ class OrderForm {
   }
 
   /**
-   * Show an order in the fields.
+   * Fill in the form from an order.
    * @param {api.JobSpec} order
    */
   #fill(order) {
@@ -415,7 +415,7 @@ class OrderForm {
     for (const stop of order.stops) this.#addStop(stop);
   }
 
-  /** ``order``: a JobSpec to begin with. */
+  /** Open the dialog. `order` is an optional JobSpec to prefill the form with. */
   async open(order) {
     const { submit } = this;
     const form = el(
@@ -504,7 +504,7 @@ class OrderForm {
       this.pickup.set(profile?.place ?? null);
       this.#pickupIsUsual = true;
     }
-    // The profile can arrive while the viewer already fills in another field.
+    // The profile may load while the user is already typing in another field, so don't steal the focus.
     const focused = document.activeElement;
     if (profile && (focused === this.client.input || !focused.matches("input, select, textarea")))
       [this.client.phone, ...this.#stops.map(({ input }) => input)]
@@ -538,7 +538,7 @@ class OrderForm {
     }
   }
 
-  /** Show the places on the map. ``fit``: also move it to them. */
+  /** Show the places on the map. If `fit` is set, also fit the map to them. */
   #draw(fit = true) {
     const key = JSON.stringify(this.#stops.map(({ place }) => place?.position));
     const pinOf = ({ position }, index) => ({
@@ -555,7 +555,7 @@ class OrderForm {
     if (fit && pins.length) this.#map.fit(pins.map(({ position }) => position));
   }
 
-  // --- The price
+  // --- Pricing
 
   #changed(fit = true) {
     if (this.#kind !== this.#shownKind) this.#showKind();
@@ -608,7 +608,7 @@ class OrderForm {
     } catch (problem) {
       if (request === this.asked) {
         this.price.replaceChildren();
-        // A series can begin later than a quote can. Saving it checks its first job.
+        // A series can start further ahead than a quote allows. Its first job is validated on saving instead.
         if (!this.repeat.isOn) this.#showProblems(this.#refused(problem));
       }
     }
@@ -649,13 +649,13 @@ class OrderForm {
     );
   }
 
-  /** Return the time of day from which the market derives the pickup, if one is entered. */
+  /** Return the entered time of day that the market derives the pickup time from, if any. */
   #bookedClock() {
     const clocks = Object.fromEntries(TIMES.map((name) => [name, this.inputs[name].value || undefined]));
     return bookedTimeOf({ kind: this.#kind, ...clocks });
   }
 
-  /** Return the chosen day. A series whose time has passed today counts from tomorrow. */
+  /** Return the selected day. For a series whose time on that day has already passed, return the next day. */
   #firstDay() {
     const { day } = this.inputs;
     const clock = this.#bookedClock();
@@ -663,7 +663,7 @@ class OrderForm {
     return hasPassed ? timestamp(epoch(day.value) + 86_400).slice(0, 10) : day.value;
   }
 
-  /** Return a time of day on the chosen day. ``ordered``: the time that it replaces, which can be on a later day. */
+  /** Return the timestamp of `clock` on the selected day. It replaces `ordered`, which may be on a later day. */
   #time(ordered, clock = clockOf(ordered)) {
     const day = this.#firstDay();
     if (!clock) return undefined;
@@ -677,7 +677,7 @@ class OrderForm {
     return amount && !this.agreedFare.hidden ? minorUnitsOf(amount) : undefined;
   }
 
-  /** Return the entered amounts. A new order that counts nothing has one person or one parcel. */
+  /** Return the entered load. A new order with no counts defaults to one person or one parcel. */
   #load() {
     const amounts = amountsOf(this.#kind);
     const load = Object.fromEntries(
@@ -689,8 +689,8 @@ class OrderForm {
   }
 
   /**
-   * Return the client and the job. ``withTexts``: also what has no effect on the price, and would only fill the log
-   * with each quote.
+   * Build the request from the client and job fields. `withTexts` adds the text fields, which don't affect the price
+   * and would only bloat the log with every quote.
    * @returns {Partial<api.QuoteChangeRequest & api.QuoteJobRequest>}
    */
   #request(withTexts) {
@@ -734,7 +734,7 @@ class OrderForm {
 
   // --- Errors
 
-  /** Return [control, sentence] for all that the viewer must complete before the server can judge the order. */
+  /** Return [control, message] for everything that the user must fix before the server can validate the order. */
   #problems() {
     const { inputs } = this;
     const isLater = inputs.day.value > localDate(market.time);
@@ -755,7 +755,7 @@ class OrderForm {
     ].filter(Boolean);
   }
 
-  /** Return [control, sentence] for the violations of a failed call. */
+  /** Return [control, message] for each violation in a failed RPC. */
   #refused(problem) {
     return violationsOf(problem).map(([path, sentence]) => {
       const [, first, index] = path.match(/^spec\.(\w+)(?:\[(\d+)\])?/) ?? [];
@@ -796,7 +796,7 @@ class OrderForm {
     try {
       if (!problems.length) await (this.repeat.isOn ? this.#saveSeries() : this.#placeAtShownPrice());
     } catch (problem) {
-      if (problem.status < 500) this.#placing = null; // otherwise the job may exist
+      if (problem.status < 500) this.#placing = null; // after other errors, the job may have been placed
       problems = this.#refused(problem);
     }
     if (!this.#dialog.open) return;
@@ -820,7 +820,7 @@ class OrderForm {
     const request = this.#request(true);
     const key = JSON.stringify(request);
     const displayedPrice = this.#priced;
-    if (this.edit) clearTimeout(this.#timer); // a later quote would replace the one below
+    if (this.edit) clearTimeout(this.#timer); // a later quote would supersede the one below
     if (this.#placing?.key !== key) {
       const quote = await this.#askPrice(request);
       this.#showPrice(quote);

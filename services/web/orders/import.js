@@ -1,4 +1,4 @@
-// The import of a spreadsheet, for an operator or a client: a preview with the error of each row, and then the jobs.
+// Spreadsheet import for operators and clients. It previews the rows with their errors, then places the jobs.
 import { ColumnChoices, differenceLine, understood } from "/assets/orders/columns.js";
 import { AddressField, ClientField, kindChoice, sentenceOf, violationsOf } from "/assets/orders/fields.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
@@ -10,15 +10,15 @@ import { viewerId } from "/assets/shared/session.js";
 
 const MAX_FILE_BYTES = 512 * 1024;
 const [SKIPPED, MISSING] = ["SKIPPED", "MISSING"].map((name) => `IMPORT_STATUS_${name}`);
-// An export of a web shop has dozens of columns that an order does not need.
+// Limit the list of ignored columns, because web shop exports have dozens that an order doesn't need.
 const SHOWN_COLUMNS = 8;
 const [DIFFERS, CHANGED, ASKED] = ["DIFFERS", "CHANGED", "CHANGE_ASKED"].map((name) => `IMPORT_STATUS_${name}`);
 const SHOWN_CANDIDATES = 3;
 const [NEW, PLACED, ALREADY] = ["NEW", "PLACED", "ALREADY_IMPORTED"].map((name) => `IMPORT_STATUS_${name}`);
 
 /**
- * Open the import. ``clientId``: the client, whom an operator can also choose in it. ``onImported(rows)``: runs with
- * the rows that were placed.
+ * Open the import dialog for the client `clientId`, which an operator can change. `onImported(rows)` is called with the
+ * rows that were placed.
  */
 export async function openImport({ clientId = "", onImported = () => {} } = {}) {
   try {
@@ -28,7 +28,7 @@ export async function openImport({ clientId = "", onImported = () => {} } = {}) 
   }
 }
 
-/** Create a link to a file with the names of the columns. Spreadsheets in French and German expect semicolons. */
+/** Create a link to a CSV template with the column headings. French and German spreadsheets expect semicolons. */
 function templateLink() {
   const names = gettext(
     "Reference, Address, Contact, Phone, Notes, Date, Pickup from, Deliver from, Deliver by, Parcels, Cash to collect, Proof, Pickup address",
@@ -50,14 +50,14 @@ const base64 = (file) =>
   });
 
 /**
- * The end of a job that an error is about, if the viewer can choose another place for it.
+ * Return "pickup" or "dropoff" if a row has an address error that the user can fix by choosing another place.
  * @param {api.ImportedRow} row
  */
 const endOf = ({ error }) =>
   error?.reason.startsWith("ADDRESS_") ? { address: "dropoff", pickup: "pickup" }[error.column] : undefined;
 
 /**
- * Return what identifies the question about a row's address, also after the row has moved in its file.
+ * Return a key for a row's unresolved address that stays the same even if the row moves within the file.
  * @param {api.ImportedRow} row
  */
 function questionOf(row) {
@@ -66,7 +66,7 @@ function questionOf(row) {
   return end && JSON.stringify([clientId, spec[end].address, spec.reference, spec.content?.dropoff?.contactName, end]);
 }
 
-/** Add the address of the file to a chosen place that says something else. The courier and later imports need it. */
+/** Append the file's address to a chosen place's label if they differ, because couriers and later imports need it. */
 function withAddress(place, address) {
   const wordsOf = (text = "") => text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
   if (wordsOf(address).every((word) => wordsOf(place.label).includes(word))) return place;
@@ -74,7 +74,7 @@ function withAddress(place, address) {
 }
 
 /**
- * Create the line that compares an address of the file with its place, unless the table already says it all.
+ * Create a line comparing the file's address with the matched place, or return null if they match exactly.
  * @param {api.AddressMatch} match
  */
 function matchLine({ field, text = "", found = "", approximate }) {
@@ -92,7 +92,7 @@ function matchLine({ field, text = "", found = "", approximate }) {
 }
 
 /**
- * Say why placing or applying a row may be a mistake.
+ * Return a warning if placing or applying a row may be a mistake.
  * @param {api.ImportedRow} row
  */
 function warningOf({ status, wasEdited, isMoved, spec, similarNumber: number }) {
@@ -114,17 +114,17 @@ function warningOf({ status, wasEdited, isMoved, spec, similarNumber: number }) 
 }
 
 class Import {
-  // The file in Base64, the places that the viewer has chosen by row, and the rows of the latest response.
+  // The base64 file content, the user's chosen places by row, and the rows from the latest response.
   #content = "";
   #choices = new Map();
   /** @type {api.ImportedRow[]} */
   #rows = [];
   #checking = null;
-  // The chosen places by question, for the next version of the file.
+  // The chosen places keyed by questionOf, for reuse when a new version of the file is uploaded.
   #chosen = new Map();
-  // By job, whether the viewer wants the differences of its row or, if it has no row, its cancellation.
+  // Checkbox state by job ID: whether to apply the row's differences or, if the row is gone, cancel the job.
   #ticks = new Map();
-  // The ids of the jobs that this dialog has cancelled.
+  // The IDs of the jobs that this dialog has cancelled.
   #cancelled = new Set();
   constructor(policy, clientId, onImported) {
     this.onImported = onImported;
@@ -235,7 +235,7 @@ class Import {
       this.error.textContent = gettext("The file is empty, or larger than 512 KiB. Copy the orders into a new one.");
   }
 
-  /** Send the file page by page, and show the rows. They stay visible if a page fails. */
+  /** Send the file and show the rows, paging through the results. Rows already received stay visible on failure. */
   async #send(preview, signal) {
     /** @type {api.ImportJobsRequest} */
     const request = {
@@ -246,7 +246,7 @@ class Import {
       kind: /** @type {api.JobKind} */ (this.kind.value),
       columns: this.columns.chosen,
       choices: [...this.#choices.values()],
-      // Only the rows whose differences the viewer has seen and left ticked.
+      // Apply changes only for rows whose differences the user has seen and left ticked.
       applyChanges: !preview,
       keptRows: this.#rows.filter((row) => row.row && !this.#isToChange(row)).map(({ row }) => row),
       repeatOrders: this.repeats.checked,
@@ -283,7 +283,7 @@ class Import {
     }
   }
 
-  /** Preview the file. ``savePickup``: store the usual pickup first. */
+  /** Preview the file. If `savePickup` is set, save the usual pickup first. */
   async #check(savePickup = false) {
     this.#checking?.abort();
     this.#checking = new AbortController();
@@ -321,7 +321,7 @@ class Import {
   }
 
   /**
-   * Cancel the job of a deleted row. An operator does so in the client's name.
+   * Cancel the job for a row that was deleted from the file. An operator cancels on the client's behalf.
    * @param {api.ImportedRow} row
    */
   async #cancel({ jobId, clientId }) {
@@ -340,7 +340,7 @@ class Import {
     this.#cancelled.add(jobId);
   }
 
-  /** Use a place for a row whose address is not clear. */
+  /** Resolve a row's ambiguous address with the chosen place. */
   #choose(row, place) {
     this.#chosen.set(questionOf(row), withAddress(place, row.spec[endOf(row)].address));
     this.#useChosen(row);
@@ -353,7 +353,7 @@ class Import {
     this.#choices.set(row.row, { ...this.#choices.get(row.row), row: row.row, [endOf(row)]: place });
   }
 
-  /** Repeat the choices for an earlier version of the file, unless two rows have the same question. */
+  /** Reapply the places chosen for an earlier version of the file, except where two rows share the same key. */
   async #chooseAgain() {
     const questions = this.#rows.map(questionOf);
     const isKnown = (question) =>
@@ -362,7 +362,7 @@ class Import {
     if (!rows.length) return;
     for (const row of rows) this.#useChosen(row);
     await this.#check();
-    await this.#chooseAgain(); // the drop-off is asked after the pickup
+    await this.#chooseAgain(); // a drop-off error is reported only once the pickup is resolved
   }
 
   /** @param {api.ImportedRow[]} rows */
@@ -421,7 +421,7 @@ class Import {
     return status === MISSING && this.#ticks.get(jobId) && !this.#cancelled.has(jobId);
   }
 
-  /** Say on the button what it places and changes, and what that costs. */
+  /** Label the submit button with the orders that it will place, change or cancel, and the cost. */
   #nameSubmit() {
     const fresh = this.#rows.filter(({ status }) => status === NEW);
     const changes = this.#rows.filter((row) => this.#isToChange(row));
@@ -440,7 +440,7 @@ class Import {
   }
 
   /**
-   * Create the differences between a row and its job, with the choice to apply them.
+   * Render the differences between a row and its job, with a checkbox to apply them.
    * @param {api.ImportedRow} row
    */
   #changes(row) {
@@ -496,7 +496,7 @@ class Import {
   }
 
   /**
-   * Create the error of a row, with the places that the viewer can choose instead.
+   * Render a row's error, with alternative places for the user to choose from.
    * @param {api.ImportedRow} row
    */
   #advice(row) {

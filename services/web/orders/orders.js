@@ -1,4 +1,4 @@
-// The page /orders: a client's own jobs, and what the client can do with each.
+// The /orders page, which lists a client's own jobs and the actions available for each.
 import { afterRideButtons } from "/assets/orders/after_ride.js";
 import { changeSentence } from "/assets/orders/edit.js";
 import { DELIVERY } from "/assets/orders/fields.js";
@@ -46,7 +46,7 @@ let endedCount = PAGE;
 let loads = 0;
 let showOpened = () => {};
 
-// --- The list
+// --- Job list
 
 async function load() {
   const number = ++loads;
@@ -54,12 +54,12 @@ async function load() {
   try {
     policy ??= await loadMarket();
     const open = await list(OPEN, MAX_PAGE_SIZE);
-    const ended = await list(ENDED, endedCount); // in this order, so that a job that ends meanwhile is not lost
+    const ended = await list(ENDED, endedCount); // fetched second, so that a job that ends in between isn't missed
     const endedElsewhere = (ended.jobs ?? []).filter((job) => "endHereMinorUnits" in job);
     await Promise.all(endedElsewhere.map(dropoffOf).map(labelStop));
     if (number !== loads) return;
     const byId = new Map([...(open.jobs ?? []), ...(ended.jobs ?? [])].map((job) => [job.jobId, job]));
-    jobs = [...byId.values()].filter(({ placeTime }) => placeTime); // an unused quote expires too
+    jobs = [...byId.values()].filter(({ placeTime }) => placeTime); // skip unused quotes, which also expire
     $("more").hidden = !ended.nextPageToken || endedCount >= MAX_PAGE_SIZE;
     $("problem").textContent = "";
     show();
@@ -73,14 +73,14 @@ const contactOf = (job) => dropoffOf(job).details ?? job.stops[0].details ?? {};
 
 /** @param {api.Job} job */
 function priceOf(job) {
-  // A handover gives a job its money before the fare is charged.
+  // Use the quoted fare for open jobs, because a handover sets `money` before the fare has been charged.
   if (!ENDED.includes(job.state)) return moneyOf(job.fare.total);
   if (!job.money) return "";
   return money(job.kind === RIDE ? totalOf(job.money) : job.money.fareMinorUnits, market.currency);
 }
 
 /**
- * Say when the car comes, or until when it waits for free.
+ * Describe when the car will arrive, or when its free waiting time ends.
  * @param {api.Job} ride
  */
 function pickupTimeOf(ride) {
@@ -165,7 +165,7 @@ function show() {
   showOpened();
 }
 
-// --- One job
+// --- Job details
 
 function openJob(jobId) {
   let job = jobs.find((candidate) => candidate.jobId === jobId);
@@ -320,7 +320,7 @@ async function confirmCancel({ jobId, number }) {
   );
 }
 
-// --- Start
+// --- Startup
 
 $("order-tools").prepend(
   button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: load }), { class: "primary", icon: "add" }),

@@ -1,4 +1,4 @@
-// The section of /orders in which a shop connects its own program.
+// The section of /orders where a shop connects its own software to the API.
 import { webhookForm } from "/assets/orders/webhook.js";
 import { copyField, el, field } from "/assets/shared/elements.js";
 import { keySection } from "/assets/shared/keys.js";
@@ -12,7 +12,7 @@ const example = (key) =>
     `-d '{"clientId": "(me)"}'`,
   ].join(" \\\n  ");
 
-/** Create the section. */
+/** Create the section for a client's API keys and webhook. */
 export function programSection(clientId) {
   const section = keySection({
     personId: clientId,

@@ -1,4 +1,4 @@
-// The part "Repeat" of the order form, which makes an order a series of jobs.
+// The order form's Repeat section, which turns an order into a series.
 import { ask, requestId } from "/assets/shared/calls.js";
 import { el, field } from "/assets/shared/elements.js";
 import { epoch, localDate } from "/assets/shared/formats.js";
@@ -8,10 +8,10 @@ import { bookedTimeOf } from "/assets/shared/stops.js";
 
 const DAYS = ["MO", "TU", "WE", "TH", "FR", "SA", "SU"];
 const WEEKLY = /^FREQ=WEEKLY;BYDAY=([A-Z,]+)(?:;UNTIL=(\d{4})(\d\d)(\d\d))?$/;
-// The year 2024 began on a Monday.
+// 1 January 2024 was a Monday.
 const dayName = (day) => new Date(2024, 0, 1 + DAYS.indexOf(day)).toLocaleDateString(locale, { weekday: "short" });
 
-/** A date such as 2027-01-06, with its weekday. */
+/** Format a date such as 2027-01-06 for display, with its weekday. */
 export const dateName = (date, more) =>
   new Date(date).toLocaleDateString(locale, {
     weekday: "short",
@@ -21,7 +21,7 @@ export const dateName = (date, more) =>
     ...more,
   });
 
-/** Return the weekdays and the last date of a rule, or nothing for a rule that only a program can write. */
+/** Return a weekly rule's days and end date, or undefined for rules that can only be created through the API. */
 function weeklyOf(rule) {
   const [, days, ...until] = rule.match(WEEKLY) ?? [];
   return days && { days: days.split(","), until: until[0] && until.join("-") };
@@ -44,11 +44,11 @@ export const cancelledDates = ({ used = [] }) =>
   used.filter(({ outcome }) => outcome === "PICKUP_OUTCOME_CANCELLED").map(({ date }) => date);
 
 export class Repeat {
-  // The last call. A second attempt repeats it, so that it creates one series.
+  // The last request. A retry reuses its ID, so that only one series is created.
   #sent = null;
 
   /**
-   * ``series``: the one to change, if any.
+   * `series` is the series being edited, if any.
    * @param {api.JobSeries} series
    */
   constructor(series, changed) {
@@ -81,7 +81,7 @@ export class Repeat {
     return Boolean(this.series) || this.boxes.some(({ checked }) => checked);
   }
 
-  /** The day from which a changed series counts. A weekday that is added can come before the next pickup. */
+  /** Return the start day for an edited series. A newly added weekday may fall before the next scheduled pickup. */
   get firstDay() {
     const next = epoch(this.series.nextTimes[0]);
     const soon = Math.max(epoch(bookedTimeOf(this.series.spec)), market.time + 86_400);
@@ -94,7 +94,7 @@ export class Repeat {
     const days = this.boxes.filter(({ checked }) => checked).map(({ value }) => value);
     if (!days.length) throw new Error(gettext("Choose at least one weekday."));
     const until = this.until.value && `;UNTIL=${this.until.value.replaceAll("-", "")}`;
-    // A change would place a cancelled job again.
+    // Skip cancelled dates, or editing the series would place those jobs again.
     const skippedDates = [...new Set([...(before?.skippedDates ?? []), ...cancelledDates(this.series ?? {})])];
     return { ...before, rule: `FREQ=WEEKLY;BYDAY=${days}${until}`, skippedDates };
   }

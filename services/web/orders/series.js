@@ -1,4 +1,4 @@
-// The list of recurring orders, for a client or an operator: skip a day, change one or end it.
+// The list of recurring orders, where a client or an operator can skip a day, edit a series or end it.
 import { openSeriesForm } from "/assets/orders/form.js";
 import { cancelledDates, dateName, ruleText } from "/assets/orders/repeat.js";
 import { feeSentence } from "/assets/orders/words.js";
@@ -21,7 +21,7 @@ const MISSED_SHOWN_S = 7 * 86_400;
 const call = (method, { clientId, seriesId }, more) =>
   ask(method, { requestId: requestId(), clientId, seriesId, ...more });
 /**
- * The date of a time in the zone of a series. Swedish writes dates as the server does.
+ * Return the date of a timestamp in the series' time zone. The Swedish locale gives YYYY-MM-DD, as the server expects.
  * @param {api.JobSeries} series
  */
 const dateOf = ({ recurrence: { timeZone } }, time) => new Date(time).toLocaleDateString("sv", { timeZone });
@@ -30,7 +30,7 @@ const placedOf = ({ used = [] }) =>
   used.filter(({ outcome, pickupTime }) => outcome === "PICKUP_OUTCOME_PLACED" && epoch(pickupTime) > market.time);
 
 /**
- * Cancel a job. An operator does so in the client's name, with the client's fee.
+ * Cancel a job. An operator cancels on the client's behalf, and the client pays any cancellation fee.
  * @param {Pick<api.Job, "clientId" | "jobId">} job
  */
 async function cancel({ clientId, jobId }) {
@@ -52,7 +52,7 @@ async function cancelAsOperator(jobId, preview) {
   return results[0];
 }
 
-/** Create a paragraph about a placed job and what cancelling it would cost. */
+/** Create a paragraph that describes a placed job and the cost of cancelling it. */
 async function describePlaced({ jobId }) {
   const response = await ask("JobService/GetJob", { jobId, withCancellationFee: true });
   const { job } = response;
@@ -63,7 +63,7 @@ async function describePlaced({ jobId }) {
   return el("p", {}, placed, " ", error ?? gettext("If you cancel: {effects}", { effects: effects.join(" ") }));
 }
 
-/** Ask a question about placed ``pickups``, and resolve to the chosen one of the ``answers``, if any. */
+/** Ask what to do about the placed ``pickups``. Resolves to the chosen key of ``answers``, or "" if dismissed. */
 async function choose(title, pickups, answers) {
   const paragraphs = await Promise.all(pickups.map(describePlaced));
   const buttons = el(
@@ -104,7 +104,7 @@ async function end(series) {
 }
 
 /**
- * Create a row for each of the next dates. ``act(work)``: returns the handler of a button.
+ * Create a row for each upcoming date. ``act(work)`` wraps an action in a click handler.
  * @param {api.JobSeries} series
  */
 function dateRows(series, act) {
@@ -184,7 +184,7 @@ function openSeries(clientId, onChanged, pinParts) {
     gettext("No recurring orders. To create one, choose “Repeat” in a new order."),
   );
   const seriesOf = async (id) => (await ask("JobService/ListSeries", { clientId: id })).series ?? [];
-  // The market may have placed a job since the list was loaded.
+  // Fetch the series again before acting, because a job may have been placed since the list was loaded.
   const actionOf = (series) => (work) =>
     attempting(error, async () => {
       try {
@@ -212,17 +212,17 @@ function openSeries(clientId, onChanged, pinParts) {
     none.hidden = all.length > 0;
   };
   const dialog = openDialog(gettext("Recurring orders"), [error, none, list]);
-  // An operator pins a series in another dialog, above this one.
+  // Operators pin a series in a second dialog on top of this one, so reload whenever a dialog closes.
   const reload = () => (dialog.open ? attempting(error, load)() : document.removeEventListener("close", reload, true));
   if (pinParts) document.addEventListener("close", reload, true);
   attempting(error, load)();
 }
 
 /**
- * Create the button that opens the list. ``clientId``: empty for all clients. ``onChanged()``: jobs may have changed.
+ * Create the button that opens the list (for all clients if ``clientId`` is empty). ``onChanged`` runs after an action.
  * @param {string} clientId
  * @param {() => unknown} onChanged
- * @param {(series: api.JobSeries, title: string) => Node[]} [pinParts] For operators: the courier of a series.
+ * @param {(series: api.JobSeries, title: string) => Node[]} [pinParts] Renders an operator's pin controls.
  * @param {Record<string, string>} attributes
  */
 export const seriesButton = (clientId, onChanged, pinParts, attributes = { icon: "clock" }) =>

@@ -1,4 +1,4 @@
-// The form in which a shop sets, tests and removes its webhook.
+// The form that lets a shop configure, test and remove its webhook.
 import { ask } from "/assets/shared/calls.js";
 import { attempting, button, copyField, el, errorLine, field, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
@@ -11,7 +11,7 @@ function reasonOf(failure) {
     : gettext("Your program did not respond. It needs a public address, and for HTTPS a valid certificate.");
 }
 
-/** Return the form, and a function that fills it from the server. */
+/** Return the form and a function that loads the current webhook into it. */
 export function webhookForm(clientId) {
   /**
    * @template {api.MethodOf<"WebhookService">} M

@@ -1,4 +1,4 @@
-// The words that differ between a delivery and a ride. Riders never read about couriers or goods.
+// Wording that differs between deliveries and rides, so that riders never see "courier" or "goods".
 import { gettext, pgettext } from "/assets/shared/language.js";
 import { currencyOf, money } from "/assets/shared/money.js";
 
@@ -25,7 +25,7 @@ const DELIVERY_WORDS = {
   JOB_CHANGE_STATE_DECLINED: gettext("The courier has declined the change."),
   JOB_CHANGE_STATE_TIMED_OUT: gettext("The courier has not answered, so the order is unchanged."),
   JOB_CHANGE_STATE_WITHDRAWN: gettext("The change was no longer possible."),
-  // Rewords a sentence that the server has only in English.
+  // Adapts the wording of a server message that is only available in English.
   reword: (sentence) => sentence,
 };
 
@@ -54,11 +54,11 @@ const RIDE_WORDS = {
   reword: (sentence) => sentence?.replaceAll("courier", "driver").replaceAll("Courier", "Driver"),
 };
 
-/** Return the words for a kind of job. */
+/** Return the wording for a job kind. */
 export const wordsOf = (kind) => (kind === RIDE ? RIDE_WORDS : DELIVERY_WORDS);
 
 /**
- * Return the name of a price before the end of its job. Under a taximeter, that of a ride is an estimate.
+ * Return the label for an unfinished job's price. The price of a metered ride is only an estimate.
  * @param {api.Job} job
  * @param {api.Policy} policy
  */
@@ -66,7 +66,7 @@ export const priceLabel = ({ kind, hasAgreedFare }, policy) =>
   kind === RIDE && !hasAgreedFare && policy.payments?.taximeter ? gettext("Estimated price") : gettext("Price");
 
 /**
- * State the cancellation fee that the server has calculated.
+ * Return a sentence stating the cancellation fee that the server calculated.
  * @param {api.GetJobResponse} response
  */
 export const feeSentence = ({ job, cancellationFeeMinorUnits: fee }) =>

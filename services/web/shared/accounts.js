@@ -1,4 +1,4 @@
-// The accounts that a person can have.
+// The ledger accounts that a person can have.
 import { gettext } from "/assets/shared/language.js";
 import { minorUnits } from "/assets/shared/money.js";
 
@@ -12,7 +12,7 @@ export const ACCOUNTS = {
 };
 
 /**
- * Return the cash that a courier holds by their PersonBalance, in minor units.
+ * Return the cash that a courier is holding according to their PersonBalance, in minor units.
  * @param {api.PersonBalance} balance
  */
 export const cashHeld = ({ accounts = [] }) =>

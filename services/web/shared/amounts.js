@@ -1,15 +1,15 @@
-// The amounts of a load. Every page that asks for a load or shows one takes them from here.
+// The quantities that make up a load, shared by every page that asks for a load or displays one.
 import { number } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 
 /**
  * @typedef {object} Amount
- * @property {keyof api.Load} name Its field in a load.
+ * @property {keyof api.Load} name The field name in a load.
  * @property {string} label
- * @property {number} unit How many of the field's units make one of the label's.
- * @property {number} max In the label's unit.
- * @property {api.JobKind} kind The kind of job whose order asks for it.
- * @property {(count: number) => string} describe Write a count, in the label's unit, in words.
+ * @property {number} unit The number of field units per displayed unit, such as 1000 grams per kg.
+ * @property {number} max The maximum, in displayed units.
+ * @property {api.JobKind} kind The job kind whose order form asks for this amount.
+ * @property {(count: number) => string} describe Formats a count given in displayed units.
  */
 
 /** @type {Amount[]} */
@@ -49,13 +49,13 @@ export const AMOUNTS = [
 ];
 
 /**
- * Return the amounts that an order of a kind asks for.
+ * Return the amounts that the order form asks for, given the job kind.
  * @param {api.JobKind} kind
  */
 export const amountsOf = (kind) => AMOUNTS.filter((amount) => amount.kind === kind);
 
 /**
- * Write a load in words, such as "3 people, 1 wheelchair". An empty load gives "".
+ * Format a load, such as "3 people, 1 wheelchair". Returns "" for an empty load.
  * @param {api.Load} [load]
  */
 export const describeLoad = (load = {}) =>

@@ -1,4 +1,4 @@
-// Calls of the public API, and streams that outlast a restart of the server.
+// The client for the public API: unary requests, and streams that reconnect after a server restart.
 
 import { $ } from "/assets/shared/elements.js";
 import { useTimeZone } from "/assets/shared/formats.js";
@@ -6,32 +6,32 @@ import { gettext, language } from "/assets/shared/language.js";
 import { market, money } from "/assets/shared/money.js";
 import { idsWithoutNumber, learn, learnNumbers, replaceIds } from "/assets/shared/names.js";
 
-// The parameter of an address that names a market.
+// The URL query parameter that selects a market.
 export const MARKET = "market";
 export const marketInAddress = () => new URLSearchParams(location.search).get(MARKET) ?? "";
 
-/** Return a path of the server for the market that this page shows. */
+/** Add this page's market to a server path as a query parameter. */
 export const inMarket = (path) =>
   marketInAddress() ? `${path}?${MARKET}=${encodeURIComponent(marketInAddress())}` : path;
 
 let checkViewer = async () => false;
 
-/** Run ``check()`` when the server may have refused the viewer's token. It resolves to true if there is a new one. */
+/** Register ``check()`` to run when the viewer's token may have been rejected. It resolves to true after a renewal. */
 export const onRefusal = (check) => {
   checkViewer = check;
 };
 
 let role = "";
 
-/** Make all calls in one of the viewer's roles. With an empty name, the server chooses the role. */
+/** Set the role in which all requests are made. If the name is empty, the server chooses the role. */
 export const actAs = (name) => {
   role = name;
 };
 
-/** Whether the server has stopped because its demonstration is over. */
+/** Return whether the server has shut down because the demo is over. */
 export const hasDemoEnded = () => "ended" in document.body.dataset;
 
-/** Return the error of a call that got no response. */
+/** Return the error to report when a request gets no response. */
 export const unreachableError = () =>
   new Error(
     hasDemoEnded()
@@ -53,8 +53,8 @@ function post(method, type, body, signal) {
 }
 
 /**
- * Call a method, such as JobService/GetJob, with JSON. Throws as readResponse does; the error has no status if no
- * response came.
+ * Call an RPC method, such as JobService/GetJob, with a JSON request. Throws the same errors as `readResponse`, or an
+ * error without a `status` if the server is unreachable.
  * @template {api.Method} M
  * @param {M} method
  * @param {api.Request<M>} request
@@ -63,17 +63,17 @@ function post(method, type, body, signal) {
  */
 export async function ask(method, request = {}, signal = undefined) {
   const send = () => post(method, "application/json", JSON.stringify(request), signal);
-  learn(request); // an error can name its people
+  learn(request); // an error message may mention the people in the request
   const response = await send();
   return readResponse(response.status === 401 && (await checkViewer()) ? await send() : response);
 }
 
-// In the Connect protocol, each message of a stream begins with a byte of flags and four bytes of length.
+// In the Connect protocol, each streamed message is prefixed with a flags byte and a four-byte length.
 const HEAD = 5;
 const LAST = 2;
 
 /**
- * Yield the responses of a method that streams them. Throws as `ask` does, with the error that ends the stream.
+ * Yield the responses of a server-streaming method. Throws like `ask`, including when the stream ends with an error.
  * @template {api.Method} M
  * @param {M} method
  * @param {api.Request<M>} request
@@ -90,7 +90,7 @@ export async function* stream(method, request, signal) {
   try {
     yield* messagesOf(reader);
   } finally {
-    reader.cancel().catch(() => {}); // the server stops its work when the caller leaves the loop
+    reader.cancel().catch(() => {}); // cancels the RPC on the server if the caller stops iterating
   }
 }
 
@@ -112,7 +112,7 @@ async function* messagesOf(reader) {
 }
 
 /**
- * Load the numbers of the jobs among some words, for `jobNumber`.
+ * Fetch the job numbers for any job IDs in ``words``, so that `jobNumber` can return them.
  * @param {string[]} words
  */
 export async function loadNumbers(words) {
@@ -122,7 +122,7 @@ export async function loadNumbers(words) {
   learnNumbers(jobIds, response);
 }
 
-/** Replace the ids in the sentences of a message, in place, and return it. */
+/** Replace the IDs in a message's sentences with names and job numbers. Modifies the message and returns it. */
 export async function withNames(message) {
   const sentences = learn(message);
   await loadNumbers(sentences.flatMap(([holder, key]) => String(holder[key]).split(/[^\w-]/)));
@@ -130,7 +130,7 @@ export async function withNames(message) {
   return message;
 }
 
-/** Learn the market's currency and time zone, which the formats use. Returns its policy. */
+/** Fetch and return the market's policy, and set the currency and time zone used for formatting. */
 export async function loadMarket() {
   const { policy, currencyDigits = 0 } = await ask("OversightService/GetPolicy");
   market.currency = { code: policy.currencyCode, digits: currencyDigits };
@@ -139,17 +139,17 @@ export async function loadMarket() {
   return policy;
 }
 
-/** Return the zones of the market as a GeoJSON object, which is empty without zones. */
+/** Fetch the market's zones as GeoJSON. Returns an empty object if there are none. */
 export async function loadZones() {
   const { geojson } = await ask("PageService/GetMapZones");
   return JSON.parse(geojson || "{}");
 }
 
-// The path of a field before what is wrong with it, such as "adjustment.minor_units: must be at most 500".
+// Matches a field path followed by a validation error, such as "adjustment.minor_units: must be at most 500".
 const VIOLATION =
   /(^(?:the request has invalid fields: )?|; )(?:[\w[\]]+\.)*([a-z_]+)(?:\[\d+\])?: ((?:must|is|has|takes|can|fits)[^;]*)/g;
 
-/** Return an error of the server with words in place of the paths of fields, and with money in place of minor units. */
+/** Make a server error readable by replacing field paths with labels and formatting minor units as money. */
 export function inPlainWords(error) {
   return error.replace(VIOLATION, (_all, before, name, problem) => {
     const isAmount = name.endsWith("minor_units");
@@ -162,8 +162,8 @@ export function inPlainWords(error) {
 }
 
 /**
- * Return the JSON of a response. If the call failed, throws an Error with the server's message, `status` (HTTP), `code`
- * and `details` (Connect).
+ * Parse a response's JSON body. If the request failed, throws an Error with the server's message, the HTTP `status`,
+ * and the Connect `code` and `details`.
  */
 export async function readResponse(response) {
   const text = await response.text();
@@ -175,10 +175,10 @@ export async function readResponse(response) {
   }
   if (response.status === 401) checkViewer();
   await withNames({ body });
-  // The author of a policy needs the paths of its fields.
+  // Policy errors keep their field paths, because the policy's author needs them.
   if (body.message && !response.url.includes("Policy")) body.message = inPlainWords(body.message);
   for (const result of body.results ?? []) result.error &&= inPlainWords(result.error);
-  // A proxy or the sign-in of a public network can send its own page with the status 200.
+  // A proxy or a captive portal may return its own HTML page with status 200.
   if (!response.ok || response.headers.get("Content-Type")?.startsWith("text/html"))
     throw Object.assign(new Error(body.message || `HTTP ${response.status}`), {
       status: response.status,
@@ -188,25 +188,23 @@ export async function readResponse(response) {
   return body;
 }
 
-/**
- * Return an idempotency key for a call that changes something. A repeated call with the same key changes nothing more.
- */
+/** Generate an idempotency key for a mutating request. Retries with the same key take effect only once. */
 export const requestId = () =>
   `page-${[...crypto.getRandomValues(new Uint8Array(12))].map((byte) => byte.toString(16).padStart(2, "0")).join("")}`;
 
 export const RETRY_MS = 1500;
-// For each open feed, the function that connects it again.
+// The reconnect function of each open feed.
 const feeds = new Set();
 
-/** Connect all feeds again without a notice, so that they use a new token. */
+/** Silently reconnect all feeds so that they use the new token. */
 export const reopenFeeds = () => {
   for (const reopen of feeds) reopen();
 };
 
-// A server that sends nothing for this long counts as lost, even if the connection stays open.
+// The connection is considered lost after this long without a message, even if it is still open.
 const SILENCE_MS = 30_000;
 
-/** Say in the page's bar whether the server is reached. ``state``: live, away or empty. */
+/** Show the connection status in the header bar. ``state`` is "live", "away" or "". */
 export function showConnection(state, text) {
   const status = $("connection");
   if (status.textContent !== text) {
@@ -216,8 +214,8 @@ export function showConnection(state, text) {
 }
 
 /**
- * Pass each response of a stream to ``handle``, also after a restart of the server. ``lost()``: runs when they stop
- * coming.
+ * Subscribe to a stream and pass each response to ``handle``, reconnecting automatically after a failure or a server
+ * restart. ``lost()`` runs whenever the connection is lost.
  * @template {api.Method} M
  * @param {M} method
  * @param {api.Request<M>} request
@@ -235,13 +233,13 @@ export function feed(method, request, handle, lost = () => {}) {
     showConnection("away", gettext("reconnecting…"));
     lost();
     call.abort();
-    checkViewer(); // the token may have expired, or its device may be signed out
+    checkViewer(); // the token may have expired, or the device may have been signed out
     later(open, RETRY_MS);
   };
   const receive = (response) => {
     showConnection("live", gettext("live"));
     later(retry, SILENCE_MS);
-    queueMicrotask(() => handle(response)); // an error while drawing must not look like a lost server
+    queueMicrotask(() => handle(response)); // so that a rendering error is not mistaken for a lost connection
   };
   const open = async () => {
     if (hasDemoEnded()) return;
@@ -252,7 +250,7 @@ export function feed(method, request, handle, lost = () => {}) {
     try {
       for await (const response of stream(method, request, signal)) receive(response);
     } catch {
-      // The page says that it reconnects, whatever the reason.
+      // Whatever the error, the page shows "reconnecting…" and retries.
     }
     if (!signal.aborted) retry();
   };

@@ -1,4 +1,4 @@
-// The dialog in which a courier or an operator says what the courier's own vehicles carry.
+// The dialog in which a courier or an operator sets the capacity of the courier's vehicles.
 import { AMOUNTS } from "/assets/shared/amounts.js";
 import { ask, loadMarket, requestId } from "/assets/shared/calls.js";
 import { attempting, choice, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
@@ -6,14 +6,14 @@ import { capital, vehicleName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
 /**
- * ``usual``, ``own``: the capacities of the policy and of the profile.
+ * Show the form. ``usual`` contains the policy's default capacities, and ``own`` the overrides in the profile.
  * @param {string} personId
  * @param {api.VehicleType} vehicleType
  * @param {api.VehicleCapacity[]} usual
  * @param {api.VehicleCapacity[]} own
  */
 function showDialog(personId, vehicleType, usual, own = []) {
-  // Only the places for wheelchairs can be 0. For the other amounts, the server reads 0 as the usual amount.
+  // Only the wheelchair capacity can be 0. For the other amounts, the server treats 0 as "use the default".
   const inputs = AMOUNTS.map(({ name, unit, max }) =>
     el("input", { type: "number", min: name === "wheelchairs" ? 0 : 1, max, step: unit > 1 && "any" }),
   );
@@ -55,7 +55,7 @@ function showDialog(personId, vehicleType, usual, own = []) {
   const dialog = openDialog(gettext("Capacity"), form, "narrow");
 }
 
-/** Open the dialog for a courier. ``vehicleType``: the vehicle that it shows first. */
+/** Open the capacity dialog for a courier, with ``vehicleType`` preselected. */
 export async function openCapacity(personId, vehicleType) {
   try {
     const [policy, { profile }] = await Promise.all([loadMarket(), ask("PeopleService/GetProfile", { personId })]);

@@ -1,4 +1,4 @@
-// Plotly charts in the colours of the page, each with a sentence for screen readers.
+// Plotly charts in the page's theme colours, each with a text alternative for screen readers.
 import { $, colour, loaded } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
@@ -23,7 +23,7 @@ function layout(axis, extra = {}) {
 
 const OPTIONS = { displayModeBar: false, responsive: true };
 
-// Plotly takes a second to start, so it is loaded when the viewer comes near a chart. By chart: how to draw it then.
+// Maps each pending chart to its draw function. Plotly is slow to start, so it loads when a chart nears the viewport.
 const waiting = new Map();
 const near = new IntersectionObserver(
   (entries) => {
@@ -55,8 +55,8 @@ async function loadPlotly() {
 }
 
 /**
- * Draw a chart, or hide it if it is empty: the page has its sentence as text too. A server without the extra `charts`
- * has no Plotly.
+ * Draw a chart, or hide it if it has no data (the page also shows its sentence as text). Plotly is only available if
+ * the server has the `charts` extra installed.
  */
 function draw(id, traces, chartLayout, sentence) {
   const chart = $(id);
@@ -72,13 +72,13 @@ function draw(id, traces, chartLayout, sentence) {
 }
 
 /**
- * A figure with axes of its own, on the page's background.
+ * Draw a Plotly figure with its own axes on the page's background.
  * @param {string} id
  * @param {{ data: object[], layout?: object }} options
  */
 export const figure = (id, { data, layout: own }, sentence) => draw(id, data, layout("", own), sentence);
 
-/** Free the charts in an element that leaves the page. */
+/** Release the charts inside an element that is being removed from the page. */
 export function removeCharts(element) {
   for (const chart of element.querySelectorAll(".chart")) {
     waiting.delete(chart);
@@ -87,7 +87,7 @@ export function removeCharts(element) {
   }
 }
 
-/** One bar, cut into parts: [{name, colour, value, text}]. */
+/** Draw a single stacked bar with one segment per row. Each row is {name, colour, value, text}. */
 export function parts(id, rows, sentence) {
   const traces = !rows.some((row) => row.value)
     ? []
@@ -103,7 +103,7 @@ export function parts(id, rows, sentence) {
         insidetextanchor: "middle",
         hovertemplate: `${row.name}: ${row.text}<extra></extra>`,
       }));
-  // A new object for each axis, because Plotly writes the axis's range into it.
+  // Each axis needs its own object, because Plotly writes the axis range into it.
   const hidden = () => ({ visible: false, fixedrange: true });
   draw(
     id,

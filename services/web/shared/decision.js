@@ -1,4 +1,4 @@
-// The dialog that explains a decision: a sentence, the inputs, the alternatives and the rule.
+// The dialog that explains a decision: a summary sentence, the inputs, the alternatives and the rule.
 
 import { ask } from "/assets/shared/calls.js";
 import { attempting, el, errorLine, factList, field, openDialog, table } from "/assets/shared/elements.js";
@@ -14,15 +14,15 @@ export const kindOf = (decision) => name(decision.kind, "DECISION_KIND_");
 /** @param {api.Decision} decision */
 const deciderOf = (decision) => name(decision.decider, "DECIDER_");
 
-// A person's own words follow a colon, and stand in the quotation marks of the sentence's language.
+// Matches a person's own words, which follow a colon and are enclosed in the quotation marks of the language.
 const QUOTATION = /(?<=: )[“„«]\s?(.*?)\s?[”“»](?=\.|$)/s;
 
-/** Return the parts of a sentence, with a person's own words as a quotation. */
+/** Split a sentence into parts, wrapping a person's own words in a `<q>` element. */
 export const withQuotations = (sentence = "") =>
   sentence.split(QUOTATION).map((part, place) => (place % 2 ? el("q", {}, part) : part));
 
 /**
- * Return the name of a decision's rule. The sentence already gives the reason that follows a colon.
+ * Return the name of a decision's rule. Any exclusion reason after the colon is dropped, since the sentence gives it.
  * @param {api.Decision} decision
  */
 function ruleOf({ rule = "–" }) {
@@ -41,7 +41,7 @@ function valued(input) {
 
 const inSeconds = (cost) => `${number(Number(cost ?? 0) / 1000)} s`;
 
-/** Return the words for an input or a cost term. Terms have the same words as in the notice to couriers. */
+/** Return the label for an input or a cost term. Terms use the same labels as the notice to couriers. */
 function labelOf(path, labels = []) {
   const label = labels.find((term) => path === term.name || path === `cost.${term.name}`)?.label;
   if (!label) return words(path);
@@ -58,7 +58,7 @@ function inputs(rows, labels) {
     : null;
 }
 
-// The server replaces the ids of other people's things by English words, unless the viewer may see them.
+// The server replaces IDs that the viewer may not see with English placeholders, such as "another courier".
 /** @param {api.Alternative} alternative */
 const courierOf = ({ courierId }) =>
   nameOf(courierId ?? "another courier").replace(/^another courier/, gettext("another courier"));
@@ -134,7 +134,7 @@ export function contested(review) {
 }
 
 /**
- * Create the form in which a person contests a decision, unless it is contested or too old. ``done()``: runs afterwards.
+ * Create the form for contesting a decision, or null if it can no longer be contested. ``done()`` runs on success.
  * @param {api.Decision} decision
  */
 export function contestForm({ decisionId, review, contestByTime }, personId, done = async () => {}) {
@@ -189,7 +189,7 @@ export function explained(decision) {
 }
 
 /**
- * Open the dialog. ``more``: elements below the explanation.
+ * Open the decision dialog, with any ``more`` elements below the explanation.
  * @param {api.Decision} decision
  */
 export function open(decision, ...more) {

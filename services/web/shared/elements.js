@@ -1,4 +1,4 @@
-// The components of all pages. style.css has their looks.
+// UI components shared by all pages. Their styles are in style.css.
 import { gettext } from "/assets/shared/language.js";
 
 /**
@@ -22,7 +22,7 @@ export function el(tag, attributes = {}, ...children) {
   return made;
 }
 
-// Strokes on a grid of 24 by 24.
+// SVG stroke paths on a 24 × 24 grid.
 const ICONS = {
   add: "M12 5v14M5 12h14",
   close: "M6 6l12 12M18 6 6 18",
@@ -48,7 +48,7 @@ const ICONS = {
   link: "m9.5 14.5 5-5M10.5 7 12 5.5a4.6 4.6 0 0 1 6.5 6.5L17 13.5M13.5 17 12 18.5A4.6 4.6 0 0 1 5.5 12L7 10.5",
 };
 
-/** Create an icon, which screen readers skip. */
+/** Create an icon that is hidden from screen readers. */
 export function icon(name) {
   const [svg, path] = ["svg", "path"].map((tag) => document.createElementNS("http://www.w3.org/2000/svg", tag));
   for (const [key, value] of Object.entries({ viewBox: "0 0 24 24", class: "icon", "aria-hidden": "true" }))
@@ -59,7 +59,7 @@ export function icon(name) {
 }
 
 /**
- * Create a button. ``attributes.icon``: the name of an icon before the text.
+ * Create a button. The optional ``icon`` attribute is the name of an icon to show before the text.
  * @param {string | Node} text
  * @param {((event: MouseEvent & { currentTarget: HTMLElement }) => unknown)} onclick
  * @param {{ icon?: string, [attribute: string]: unknown }} options
@@ -69,16 +69,16 @@ export const button = (text, onclick, { icon: name, ...attributes } = {}) =>
 export const iconButton = (name, label, onclick, attributes = {}) =>
   button(null, onclick, { icon: name, class: "plain square", "aria-label": label, title: label, ...attributes });
 
-/** ``tone``: good, warn, bad, info, offered, or empty for grey. */
+/** Create a badge. ``tone`` is good, warn, bad, info or offered, or empty for grey. */
 export const badge = (text, tone = "") => el("span", { class: `badge ${tone}` }, text);
 
-// A full stop ends no sentence inside a quotation, or after an abbreviation or a German ordinal ("St.", "3.").
+// A full stop does not end a sentence inside a quotation, or after an abbreviation or a German ordinal ("St.", "3.").
 const FIRST_SENTENCE = /^([^“„«]*?(?:[“„«].*[”“»][^“„«]*?)?(?<!(?:^| )(?:\p{Lu}\p{Ll}?|\d\d?))\.) (\p{Lu}.*)$/su;
 
-/** Split a text into its first sentence and the rest, if there is any. */
+/** Split a string into its first sentence and the remainder, if any. */
 export const splitExplanation = (text) => text.match(FIRST_SENTENCE)?.slice(1) ?? [text];
 
-/** Create a short line, with any further paragraphs behind "Why?". */
+/** Create a short line of text, with any further paragraphs collapsed behind a "Why?" toggle. */
 export function withWhy(line, ...explanation) {
   const paragraphs = explanation.filter(Boolean).map((content) => el("p", {}, content));
   if (!paragraphs.length) return el("p", {}, line);
@@ -86,7 +86,7 @@ export function withWhy(line, ...explanation) {
   return el("details", { class: "why" }, summary, ...paragraphs);
 }
 
-/** ``rows``: [name, value, title, colour of a dot, class of the value], the last three optional. */
+/** Fill a list with key figures. Each row is [name, value, title, dot colour, class]; the last three are optional. */
 export function figures(list, rows) {
   list.replaceChildren(
     ...rows.map(([name, value, title, colour, level]) => {
@@ -96,7 +96,7 @@ export function figures(list, rows) {
   );
 }
 
-/** Create the items of a list of facts from [name, value] rows. Rows without a value are left out. */
+/** Create the items of a fact list from [name, value] rows, skipping rows without a value. */
 export const factItems = (rows) =>
   rows.filter(([, value]) => value).map(([name, value]) => el("div", {}, el("dt", {}, name), el("dd", {}, value)));
 export const factList = (rows) => el("dl", { class: "facts-list" }, ...factItems(rows));
@@ -118,7 +118,7 @@ export function table(caption, heads, rows) {
 
 let fields = 0;
 
-/** Give an input, select or textarea its label. ``hint``: a sentence below the control. */
+/** Wrap an input, select or textarea in a labelled field. ``hint`` is shown below the control. */
 export function field(label, control, hint = "") {
   const id = `field-${++fields}`;
   control.id = id;
@@ -132,7 +132,7 @@ export function field(label, control, hint = "") {
   );
 }
 
-/** Attributes of an input for a phone number. */
+/** Attributes for a phone number input. */
 export const PHONE = {
   type: "tel",
   maxlength: 32,
@@ -147,14 +147,14 @@ export const phoneLink = (phone) => phone && el("a", { href: `tel:${phone.replac
 export const choice = (attributes, options) =>
   el("select", attributes, ...options.map(([value, text]) => el("option", { value }, text)));
 
-/** A field for a month. Some browsers show a text field instead of a calendar. */
+/** Create a month input. Some browsers show a text field instead of a picker. */
 export const monthInput = (attributes = {}) =>
   el("input", { type: "month", pattern: "2\\d{3}-(0[1-9]|1[0-2])", placeholder: "2027-01", ...attributes });
 
-/** Create a line for errors, which screen readers announce. */
+/** Create a line for error messages, which screen readers announce. */
 export const errorLine = () => el("p", { class: "error", role: "alert" });
 
-/** Return a handler of clicks or submissions that runs ``work`` once at a time, and writes its error into ``line``. */
+/** Wrap ``work`` in a click or submit handler that ignores events while busy and shows any error in ``line``. */
 export function attempting(line, work) {
   let isBusy = false;
   return async (event) => {
@@ -174,7 +174,7 @@ export function attempting(line, work) {
   };
 }
 
-// A click can put another button under the mouse. The second half of a double click must not press that one.
+// A click can move another button under the pointer. Stop the second click of a double click from pressing that button.
 let clicked = null;
 addEventListener(
   "click",
@@ -189,8 +189,8 @@ addEventListener(
 );
 
 /**
- * Return a function that gives the keyboard focus back if the control that has it now has left the page: to the one
- * that has replaced it, known by its id or text, or else to the nearest heading that takes the focus.
+ * Return a function that restores the keyboard focus if the currently focused control has since been removed. The
+ * focus moves to the control's replacement, matched by ID or text, or otherwise to the nearest focusable heading.
  */
 export function rememberFocus() {
   const focused = document.activeElement;
@@ -208,7 +208,7 @@ export function rememberFocus() {
 
 let dialogs = 0;
 
-/** Open a modal dialog, which leaves the page when it closes. ``size``: narrow, wide or empty. Returns the element. */
+/** Open and return a modal dialog that is removed from the page when it closes. ``size`` is "narrow", "wide" or "". */
 export function openDialog(title, content, size = "") {
   const heading = el("h2", { id: `dialog-${++dialogs}`, tabindex: "-1" }, title);
   const dialog = el(
@@ -232,7 +232,7 @@ export function openDialog(title, content, size = "") {
 const TOAST_MS = 6000;
 let toastTimer = 0;
 
-/** Say briefly that something is done. */
+/** Show a short message that disappears after a few seconds. */
 export function toast(text) {
   $("toast").textContent = text;
   clearTimeout(toastTimer);
@@ -242,7 +242,7 @@ export function toast(text) {
 }
 document.body.append(el("p", { id: "toast", role: "status" }));
 
-/** Create a field with a text, such as a link, and a button that copies it. */
+/** Create a read-only text field, such as for a link, with a copy button. */
 export function copyField(label, text, hint = "") {
   const input = el("input", { readonly: true, value: text, onfocus: () => input.select() });
   const made = field(label, input, hint);
@@ -250,7 +250,7 @@ export function copyField(label, text, hint = "") {
     gettext("Copy"),
     async () => {
       input.select();
-      // Without HTTPS, there is no clipboard.
+      // The Clipboard API is only available over HTTPS.
       await (navigator.clipboard?.writeText(text) ?? document.execCommand("copy"));
       copy.replaceChildren(icon("check"), gettext("Copied"));
     },
@@ -260,7 +260,7 @@ export function copyField(label, text, hint = "") {
   return made;
 }
 
-/** Let the browser save a file. ``parts``: its content, as texts or bytes. */
+/** Save a file as a browser download. ``parts`` is the content, as strings or byte arrays. */
 export function saveFile(name, type, parts) {
   const href = URL.createObjectURL(new Blob(parts, { type }));
   el("a", { href, download: name }).click();
@@ -270,7 +270,7 @@ export function saveFile(name, type, parts) {
 const drawn = new WeakMap();
 
 /**
- * Make a list show ``items``. Only items that have changed are drawn again, and the keyboard focus stays on its item.
+ * Render ``items`` into a list. Only changed items are redrawn, and the keyboard focus stays on the same item.
  * @template T
  * @param {HTMLElement} list
  * @param {T[]} items
@@ -300,7 +300,7 @@ export function showItems(list, items, keyOf, draw) {
   drawn.set(list, next);
 }
 
-/** Load a script or style sheet after the rest of the page. Resolves once it is loaded. */
+/** Load a script or style sheet on demand. Resolves once it has loaded. */
 export const loaded = (tag, attributes) =>
   new Promise((resolve, reject) => {
     const element = el(tag, attributes);
@@ -308,17 +308,17 @@ export const loaded = (tag, attributes) =>
     element.addEventListener("error", () =>
       reject(new Error(`${attributes.src ?? attributes.href} could not be loaded`)),
     );
-    document.head.prepend(element); // before style.css, whose rules then win
+    document.head.prepend(element); // before style.css, so that the rules in style.css take precedence
   });
 
-/** The value of a colour of style.css in the current theme. */
+/** Resolve a colour variable from style.css in the current theme. */
 export function colour(name) {
   probe.style.color = `var(--${name})`;
   return getComputedStyle(probe).color;
 }
 const probe = document.body.appendChild(el("span", { hidden: true }));
 
-/** Run ``changed()`` when the page changes between light and dark. */
+/** Run ``changed()`` whenever the page switches between the light and dark themes. */
 export function onThemeChange(changed) {
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", changed);
   new MutationObserver(changed).observe(document.documentElement, { attributeFilter: ["data-theme"] });

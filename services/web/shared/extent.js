@@ -1,17 +1,17 @@
-// The part of the world that a market covers.
+// The geographic extent of a market.
 
-/** The rings of a GeoJSON geometry, which may be null. */
+/** Return the rings of a GeoJSON geometry. A null geometry has no rings. */
 export function ringsOf(geometry) {
   const { type, coordinates, geometries } = geometry ?? {};
   if (type === "GeometryCollection") return geometries.flatMap(ringsOf);
   return (type === "Polygon" ? [coordinates] : (coordinates ?? [])).flat().filter((ring) => ring.length);
 }
 
-// Math.min(...) would exceed the largest number of arguments for a whole document of zones.
+// Spreading a large zone file into Math.min(...) would exceed the argument limit.
 const least = (values) => values.reduce((a, b) => Math.min(a, b));
 const most = (values) => values.reduce((a, b) => Math.max(a, b));
 
-/** [[west, south], [east, north]] around rings, or null. East is over 180 for a market across the antimeridian. */
+/** Return the rings' bounds as [[west, south], [east, north]], or null. East exceeds 180 across the antimeridian. */
 export function extentOf(rings) {
   const points = rings.flat();
   if (!points.length) return null;

@@ -1,8 +1,8 @@
-// Numbers, durations and times as people read them, in the page's language and the market's time zone.
+// Human-readable numbers, durations and times, in the page's language and the market's time zone.
 import { gettext, language, locale, translatedName } from "/assets/shared/language.js";
 import { market, money } from "/assets/shared/money.js";
 
-// The phases of online time and the states of couriers have short names in metrics and JSON.
+// Labels for the short names that metrics and JSON use for online-time phases and courier states.
 const PHASES = { P1: "waiting for jobs", P2: "en route to pickup", P2w: "waiting at pickup", P3: "on job" };
 const COURIER_STATES = { free: PHASES.P1, to_pickup: PHASES.P2, at_pickup: PHASES.P2w, with_job: PHASES.P3 };
 const WORDS = { ...PHASES, ...COURIER_STATES, minor_units: "amount" };
@@ -37,7 +37,7 @@ export function span(seconds) {
   return `${sign}${whole.format(high)} ${names[0]}${low ? ` ${low} ${names[1]}` : ""}`;
 }
 
-/** A duration to the minute: "4 min", "1 h 10 min". */
+/** Format a duration to the nearest minute: "4 min", "1 h 10 min". */
 export const minutes = (seconds) => (Math.abs(seconds) < 30 ? "0 min" : span(Math.round(seconds / 60) * 60));
 
 export const distance = (metres) =>
@@ -47,12 +47,12 @@ export const distance = (metres) =>
 
 export const capital = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}`;
 
-/** The seconds of a duration in protobuf's JSON, such as "12.5s". */
+/** Parse a protobuf JSON duration, such as "12.5s", into seconds. */
 export const seconds = (text) => (text ? Number.parseFloat(text) : 0);
 
 const hundredths = new Intl.NumberFormat(locale, { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 const tenths = new Intl.NumberFormat(locale, { maximumFractionDigits: 1 });
-// By the units of dispatcher/measures/units.py.
+// Formatters keyed by the unit names in dispatcher/measures/units.py.
 const UNITS = {
   count: (value) => tenths.format(value),
   number,
@@ -64,7 +64,7 @@ const UNITS = {
   stars: (value) => `${hundredths.format(value)} ★`,
 };
 
-/** Format a value of a measure in the unit that the server names. Amounts that a double cannot hold are text. */
+/** Format a measure's value in the unit given by the server. Amounts too large for a double arrive as strings. */
 export const inUnit = (value, unit, currency) => (value == null ? "–" : UNITS[unit](value, currency));
 
 // --- times, in the market's time zone
@@ -73,10 +73,10 @@ const MINUTE = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
 const SECOND = { ...MINUTE, second: "2-digit" };
 const DATE = { year: "numeric", month: "short", day: "numeric" };
 const ZONE = { timeZoneName: "short" };
-// Formatters are kept: a new one for each time takes many times as long.
+// Formatters are cached, because creating one is much slower than using it.
 let formats = null;
 
-/** Show and read all times in a zone, which the server names. */
+/** Set the time zone used to format and parse all times. */
 export function useTimeZone(timeZone) {
   if (formats?.timeZone === timeZone) return;
   const format = (options, code = locale) => new Intl.DateTimeFormat(code, { ...options, timeZone });
@@ -95,7 +95,7 @@ export function useTimeZone(timeZone) {
       parts: format({ year: "numeric", month: "2-digit", day: "2-digit", ...SECOND }, "en"),
     };
   } catch {
-    useTimeZone("UTC"); // the browser is older than the zone
+    useTimeZone("UTC"); // the browser is too old to recognise the time zone
   }
 }
 useTimeZone("UTC");
@@ -107,34 +107,34 @@ export const dayAndMonth = (secondsSinceEpoch) => formats.month.format(secondsSi
 export const weekdayAndDate = (secondsSinceEpoch) => formats.weekday.format(secondsSinceEpoch * 1000);
 export const dayAndTime = (secondsSinceEpoch) => formats.day.format(secondsSinceEpoch * 1000);
 
-/** The span between two times in seconds since the Unix epoch, with the name of the zone. */
+/** Format the range between two Unix times (in seconds), including the time zone name. */
 export const timeRange = (start, end) => formats.date.formatRange(start * 1000, end * 1000);
 
-/** The time of day with the name of the zone, for the page's clock. */
+/** Format the time of day for the page's clock, including the time zone name. */
 export const clockTime = (secondsSinceEpoch) => formats.clock.format(secondsSinceEpoch * 1000);
 
-/** The date and the time to the second, with the name of the zone. */
+/** Format a date and time to the second, including the time zone name. */
 export const exactTime = (secondsSinceEpoch) => formats.exact.format(secondsSinceEpoch * 1000);
 
-/** A protobuf timestamp as a date and time with the name of the zone, without the date if it is the market's today. */
+/** Format a protobuf timestamp with the time zone name, omitting the date if it is today in market time. */
 export function when(text) {
   if (!text) return "–";
   const at = Date.parse(text);
   return (localDate(at / 1000) === localDate(market.time) ? formats.today : formats.date).format(at);
 }
 
-/** The seconds since the Unix epoch of a protobuf timestamp, and the reverse. */
+/** Convert a protobuf timestamp to seconds since the Unix epoch. `timestamp` is the inverse. */
 export const epoch = (text) => Date.parse(text) / 1000;
 export const timestamp = (secondsSinceEpoch) => new Date(secondsSinceEpoch * 1000).toISOString();
 
-/** A protobuf timestamp as "14:05" if it is on ``day`` (today if empty), and otherwise as "3 Jan, 14:05". */
+/** Format a protobuf timestamp as "14:05" if it falls on ``day`` (today if empty), and otherwise as "3 Jan, 14:05". */
 export const timeOnDay = (text, day) =>
   (localDate(epoch(text)) === (day || localDate(market.time)) ? formats.minute : formats.day).format(Date.parse(text));
 
-/** A protobuf timestamp as briefly as possible: "14:05", or "3 Jan, 14:05" on another day. Empty without a time. */
+/** Format a protobuf timestamp as "14:05", or as "3 Jan, 14:05" if it is not today. Returns "" if it is unset. */
 export const shortTime = (text) => (text ? timeOnDay(text, "") : "");
 
-/** A time as the value of an input of the type datetime-local, to the second. */
+/** Format a time as the value of a datetime-local input, including seconds. */
 export function localTime(secondsSinceEpoch) {
   const { year, month, day, hour, minute, second } = Object.fromEntries(
     formats.parts.formatToParts(secondsSinceEpoch * 1000).map(({ type, value }) => [type, value]),
@@ -142,12 +142,12 @@ export function localTime(secondsSinceEpoch) {
   return `${year.padStart(4, "0")}-${month}-${day}T${hour}:${minute}:${second}`;
 }
 
-/** The day of a time, as the value of an input of the type date. */
+/** Format a time as the value of a date input. */
 export const localDate = (secondsSinceEpoch) => localTime(secondsSinceEpoch).slice(0, 10);
 
 /**
- * The seconds since the Unix epoch of a typed time, or NaN. A time that occurs twice is the first; one that the clocks
- * skip is later.
+ * Parse a local time entered by the user into seconds since the Unix epoch, or NaN if it is invalid. At a daylight
+ * saving change, an ambiguous time resolves to its first occurrence, and a skipped time is shifted forward.
  */
 export function typedTime(text) {
   const wallTime = Date.parse(`${text}Z`) / 1000;
@@ -157,14 +157,14 @@ export function typedTime(text) {
   return candidates.find((at) => at + offsetAt(at) === wallTime) ?? candidates[0];
 }
 
-/** The last second of a typed day, in seconds since the Unix epoch. */
+/** Return the last second of a date entered by the user, in seconds since the Unix epoch. */
 export const typedDayEnd = (day) => typedTime(new Date(Date.parse(day) + DAY_S * 1000).toISOString().slice(0, 16)) - 1;
 
-/** The value of an enum in words: JOB_STATE_PICKED_UP is "picked up" with the prefix JOB_STATE_. */
+/** Convert an enum value to plain words: with the prefix JOB_STATE_, JOB_STATE_PICKED_UP becomes "picked up". */
 export const plainName = (value, prefix) => (value ?? "").replace(prefix, "").replaceAll("_", " ").toLowerCase();
 
 /**
- * A place by its label, or else by its position.
+ * Return a place's label, falling back to its coordinates.
  * @param {api.Place} place
  */
 export const placeName = (place) =>
@@ -194,7 +194,7 @@ const OUTCOMES = {
 };
 
 /**
- * Return [text, tone] of a job's state or outcome, as `badge` takes them.
+ * Return the [text, tone] arguments to `badge` for a job's state or outcome.
  * @param {api.Job} job
  * @returns {[text: string, tone: string]}
  */
@@ -202,7 +202,7 @@ export const jobState = ({ state, outcome, kept }) =>
   OUTCOMES[outcome] ?? KEEPERS[kept?.keeper] ?? JOB_STATES[state.replace("JOB_STATE_", "")];
 
 /**
- * Say what links a delivery that was taken back and its new job. Other jobs have no such sentence.
+ * Return a sentence linking a reversed delivery and its replacement job, or undefined for any other job.
  * @param {api.Job} job
  */
 export function replacementSentence({ replacedBy, replaces }) {
@@ -221,13 +221,13 @@ const VEHICLES = {
 export const vehicleName = (type = "") =>
   VEHICLES[type.replace("VEHICLE_TYPE_", "")] ?? plainName(type, "VEHICLE_TYPE_");
 
-/** A month such as 2027-01 in words. */
+/** Format a month such as 2027-01 as "January 2027". */
 export const monthName = (month) =>
   new Intl.DateTimeFormat(locale, { month: "long", year: "numeric", timeZone: "UTC" }).format(
     Date.parse(`${month}-01`),
   );
 
-/** The month that is so many months after one such as 2027-01. */
+/** Add a number of months to a month such as 2027-01. */
 export function monthAfter(month, months) {
   const [year, number] = month.split("-").map(Number);
   return new Date(Date.UTC(year, number - 1 + months)).toISOString().slice(0, 7);

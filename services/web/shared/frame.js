@@ -1,4 +1,4 @@
-// What surrounds each page: the end of its bar with the menu, the viewer's sign-in, and the choice of a market.
+// The frame shared by all pages: the menu in the header bar, sign-in and market selection.
 
 import { actAs, MARKET, marketInAddress, RETRY_MS, readResponse } from "/assets/shared/calls.js";
 import { $, button, choice, el, field, icon, iconButton, openDialog, saveFile } from "/assets/shared/elements.js";
@@ -15,11 +15,11 @@ const PAGES = [
   ["/measures", gettext("Policy and measures"), ["representative", "operator", "researcher"]],
 ];
 
-/** Return the address of a page for the market that this page shows. */
+/** Return a page's URL for a market, which defaults to the current one. */
 export const pageAddress = (path, market = marketInAddress()) =>
   market ? `${path}?${MARKET}=${encodeURIComponent(market)}` : path;
 
-/** Return the JSON at a path, or null if the viewer may not see it. Tries again while the server is busy. */
+/** Fetch the JSON at a path, or return null if access is denied. Retries on any other failure. */
 export async function readIfAllowed(path) {
   for (;;) {
     try {
@@ -48,7 +48,7 @@ function chooseTheme(theme) {
   }
 }
 
-/** Say so when the server announces the end of its demonstration. A lost connection announces nothing. */
+/** Show a dialog when the server announces that the demo has ended. A dropped connection only triggers a reconnect. */
 function awaitEndOfDemo() {
   const socket = new WebSocket(`${location.origin.replace("http", "ws")}/demo/end`);
   socket.onclose = () => setTimeout(awaitEndOfDemo, RETRY_MS);
@@ -63,7 +63,7 @@ function awaitEndOfDemo() {
   };
 }
 
-/** Add the state of the connection and the menu to the page's `header.bar`. A page without sign-in calls only this. */
+/** Add the connection status and the menu to `header.bar`. Pages without sign-in call this instead of `startPage`. */
 export function addMenu() {
   const themes = [
     ["", gettext("as the device")],
@@ -92,7 +92,7 @@ export function addMenu() {
   }
 }
 
-/** Show a sentence and what the viewer can do, in place of the page's content. */
+/** Replace the page's content with a message and the actions available to the viewer. */
 export function showNoAccess(sentence, ...controls) {
   $("main").hidden = true;
   $("no-access")?.remove();
@@ -128,7 +128,7 @@ function showViewer(viewer) {
   $("menu").append(button(gettext("Sign out"), signOut, { id: "who" }));
 }
 
-/** Offer the markets if there are several. Return false if the viewer has none, or the address names another. */
+/** Add a market selector if there are several. Return false if the viewer has no market, or not the requested one. */
 async function offerMarkets(viewer) {
   const ids = await readIfAllowed("/live/markets");
   const named = marketInAddress();
@@ -167,7 +167,7 @@ async function offerMarkets(viewer) {
   return true;
 }
 
-/** Resolve to a button that saves this device's receipts, if any. An operator or a restore can end any session. */
+/** Resolve to a button that saves this device's receipts, if any. An operator or a restore can revoke any session. */
 async function receiptsButton() {
   const responses = (await caches.has(RECEIPTS)) ? await (await caches.open(RECEIPTS)).matchAll() : [];
   if (!responses.length) return null;
@@ -177,10 +177,10 @@ async function receiptsButton() {
 }
 
 /**
- * Add the menu, sign the viewer in and choose the market. Resolves to the viewer, or never if the page is not for them.
+ * Add the menu, sign the viewer in and select the market. Resolves to the viewer, or never if access is denied.
  *
- * ``roles``: those that use the page; calls are made in the first one that the viewer has, which becomes `viewer.role`.
- * ``isOpen(viewer)``: resolves to whether the page works without them. When the viewer changes, the page loads again.
+ * ``roles`` lists the page's roles. Requests use the first one that the viewer has, which becomes `viewer.role`.
+ * ``isOpen(viewer)`` resolves to whether the page works without such a role. The page reloads if the viewer changes.
  * @param {string[]} roles
  * @param {(viewer: { role: string, roles?: string[] }) => unknown} isOpen
  */
@@ -201,7 +201,7 @@ export async function startPage(roles, isOpen = () => false) {
     showNoAccess(
       gettext("Open the link of your invitation, or sign in."),
       button(gettext("Sign in"), () => askToSignIn(), { class: "primary" }),
-      await receiptsButton().catch(() => null), // the browser may forbid storage
+      await receiptsButton().catch(() => null), // the browser may block storage access
     );
   return new Promise(() => {});
 }

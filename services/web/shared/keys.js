@@ -1,10 +1,10 @@
-// A folded section in which a person makes and revokes keys.
+// A collapsible section in which a person creates and revokes API keys.
 import { ask, requestId } from "/assets/shared/calls.js";
 import { attempting, button, el, errorLine, openDialog } from "/assets/shared/elements.js";
 import { shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 
-/** ``action``: the text of the button that makes a key. ``explain(key)``: returns the elements that show a new key. */
+/** Create the section. ``action`` labels the create button, and ``explain(key)`` renders a newly created key. */
 export function keySection({ personId, role, title, text, action, explain }) {
   const purpose = { forTracker: role === "courier", forWitness: role === "representative" };
   /** @param {api.Device} device */

@@ -1,4 +1,4 @@
-// The language of a page: the viewer's choice, or else the browser's.
+// Page translation. The language is the one that the viewer chose, falling back to the browser's.
 export const LANGUAGES = { en: "English", fr: "Français", de: "Deutsch" };
 const codeOf = (tag) => tag.split("-")[0].toLowerCase();
 
@@ -7,11 +7,11 @@ async function translations(code) {
   try {
     return new Map(Object.entries(await (await fetch(`/assets/messages.${code}.json`)).json()));
   } catch {
-    return null; // the page then stays English
+    return null; // fall back to English
   }
 }
 
-// Some browsers report tags that Intl refuses, such as en-US@posix.
+// Some browsers report language tags that Intl rejects, such as en-US@posix.
 const tags = navigator.languages.flatMap((tag) => {
   try {
     return Intl.getCanonicalLocales(tag);
@@ -27,32 +27,32 @@ const messages = await translations(requestedCode);
 
 export const language = messages ? requestedCode : "en";
 
-/** The locale for Intl: with the browser's region for this language, if it has one. Undefined is the browser's own. */
+/** The Intl locale, including the browser's region for this language if it has one. Undefined means browser default. */
 export const locale = preferred ? (tags.find((tag) => codeOf(tag) === language) ?? language) : undefined;
 
 const filled = (text, values) => text.replace(/\{(\w+)\}/g, (all, name) => values[name] ?? all);
 
-/** Translate a message, and fill its placeholders such as {amount}. */
+/** Translate a message and fill in its placeholders, such as {amount}. */
 export const gettext = (message, values = {}) => filled(messages?.get(message) ?? message, values);
 
-/** Translate a word that has several meanings. */
+/** Translate an ambiguous message, using ``context`` to select its meaning. */
 export const pgettext = (context, message, values = {}) =>
   filled(messages?.get(`${context}|${message}`) ?? message, values);
 
 const plurals = new Intl.PluralRules(language);
 const counts = new Intl.NumberFormat(locale);
 
-/** Translate a message in the singular or the plural. Its placeholder {count} is filled too. */
+/** Translate a message in its singular or plural form. The {count} placeholder is filled in automatically. */
 export const ngettext = (singular, plural, count, values = {}) =>
   filled((messages?.get(singular) ?? [singular, plural])[plurals.select(count) === "one" ? 0 : 1], {
     count: counts.format(count),
     ...values,
   });
 
-/** Translate a name that the server sends, such as the kind of a pay line. An unknown one stays. */
+/** Translate a name sent by the server, such as a pay line's kind. Unknown names are returned unchanged. */
 export const translatedName = (name) => messages?.get(`name|${name}`) ?? name;
 
-/** Translate the texts and labels that the HTML file contains. */
+/** Translate the static text, labels and placeholders in the HTML. */
 function translatePage() {
   const texts = document.createTreeWalker(document.documentElement, NodeFilter.SHOW_TEXT);
   while (texts.nextNode()) {

@@ -1,4 +1,4 @@
-// A map with streets, zones, pins and a line, drawn by MapLibre in the colours of the page.
+// A MapLibre map with streets, zones, pins and a route line, in the page's theme colours.
 import { inMarket, loadZones, readResponse } from "/assets/shared/calls.js";
 import { colour, el, icon, loaded, onThemeChange } from "/assets/shared/elements.js";
 import { extentOf, ringsOf } from "/assets/shared/extent.js";
@@ -6,7 +6,7 @@ import { gettext } from "/assets/shared/language.js";
 import { drawLabels, STREETS, streetLayers, streetSource } from "/assets/shared/streets.js";
 
 const NEAR_ZOOM = 15.5;
-// The minimum distance between the centres of spread pins, in pixels.
+// The minimum distance between pin centres after overlapping pins are spread out, in pixels.
 const PIN_SPACING = 32;
 const GOLDEN_ANGLE = Math.PI * (3 - Math.sqrt(5));
 let library = null;
@@ -18,16 +18,16 @@ export const feature = (type, coordinates, properties = {}) => ({
   properties,
 });
 
-/** A Position as [longitude, latitude]. */
+/** Convert a Position to [longitude, latitude]. */
 export const coordinates = ({ longitude = 0, latitude = 0 }) => [longitude, latitude];
 
 /**
- * The positions of the legs of GetJobRoute or GetPlanRoute.
+ * Return the positions along all legs of a GetJobRoute or GetPlanRoute response.
  * @param {api.GetJobRouteResponse} response
  */
 export const lineOf = ({ legs = [] }) => legs.flatMap(({ positions }) => positions);
 
-/** Return the class of the pin of a job's stop. ``index``: counts from 0. ``count``: the number of stops. */
+/** Return the CSS class for a stop's pin, given its zero-based ``index`` among the job's ``count`` stops. */
 export function stopClass(index, count) {
   if (index === 0) return "pickup";
   return index === count - 1 ? "dropoff" : "stop";
@@ -40,7 +40,7 @@ export class StreetMap {
   #zones = collection();
   #own = () => [];
 
-  /** Resolves to a map in an element, or to null if the browser cannot draw one. ``label``: for screen readers. */
+  /** Create a map in ``container``, or resolve to null if the browser cannot. ``label`` is its accessible name. */
   static async open(container, label) {
     library ??= Promise.all([
       loaded("link", { rel: "stylesheet", href: "/assets/maplibre-gl.css" }),
@@ -79,7 +79,7 @@ export class StreetMap {
   }
 
   constructor(gl, base) {
-    /** MapLibre's map. */
+    /** The underlying MapLibre map. */
     this.gl = gl;
     this.#base = base;
     gl.touchZoomRotate.disableRotation();
@@ -95,8 +95,8 @@ export class StreetMap {
   }
 
   /**
-   * Add the layers, or bring them up to date. ``own()``: returns the page's layers, which lie below the line if they
-   * are areas.
+   * Add or update the layers. ``own()`` returns the page's own layers: fills go below the route line, and all other
+   * layers above it.
    */
   paint(own = this.#own) {
     this.#own = own;
@@ -111,7 +111,7 @@ export class StreetMap {
         type: "background",
         paint: { "background-color": colour(hasStreets || !this.#zones.features.length ? "map-ground" : "map-water") },
       },
-      // Without streets, the zones are the land.
+      // Without street tiles, the zones are drawn as land.
       {
         id: "land",
         type: "fill",
@@ -157,27 +157,27 @@ export class StreetMap {
     }
   }
 
-  /** ``geojson``: the parsed zones. */
+  /** Show the zones from a parsed GeoJSON feature collection. */
   setZones({ features = [] }) {
     this.#zones = collection(features.filter(({ geometry }) => ringsOf(geometry).length));
     this.gl.getSource("zones").setData(this.#zones);
     this.paint();
   }
 
-  /** Draw the zones as land, if there are no streets and the viewer may read the zones. */
+  /** Draw the zones as land if there are no street tiles and the viewer has permission to read zones. */
   async drawLand() {
     const zones = this.#base.tiles ? null : await loadZones().catch(() => null);
     if (zones) this.setZones(zones);
   }
 
-  /** Give a source new features. Each change draws the whole map again, so the same features are left alone. */
+  /** Replace a source's features. Does nothing if they are unchanged, because every update redraws the whole map. */
   setFeatures(source, features) {
     const text = JSON.stringify(features);
     if (this.#data.get(source) !== text) this.gl.getSource(source).setData(collection(features));
     this.#data.set(source, text);
   }
 
-  /** Return MapLibre's map, in the size that its element has now. */
+  /** Return the MapLibre map, resizing it first if its container has changed size. */
   resized() {
     const { gl } = this;
     const { clientWidth, clientHeight } = gl.getContainer();
@@ -186,14 +186,14 @@ export class StreetMap {
       : gl.resize();
   }
 
-  /** Draw a line through positions; none removes it. */
+  /** Draw the route line through ``positions``. An empty list removes the line. */
   setLine(positions) {
     this.setFeatures("line", positions.length > 1 ? [feature("LineString", positions.map(coordinates))] : []);
   }
 
   /**
-   * Show pins: [{id, position, text or icon, class, ...other attributes}]. ``class``: pickup, dropoff, stop or courier,
-   * and a tone.
+   * Replace the pins. Each pin is {id, position, text or icon, class, ...other attributes}, where ``class`` is pickup,
+   * dropoff, stop or courier, optionally followed by a tone.
    */
   setPins(pins) {
     const known = this.#pins;
@@ -205,7 +205,7 @@ export class StreetMap {
             .setLngLat(coordinates(position))
             .addTo(this.gl);
         const holder = marker.setLngLat(coordinates(position)).getElement();
-        for (const key of ["aria-label", "role"]) holder.removeAttribute(key); // the page says the same in words
+        for (const key of ["aria-label", "role"]) holder.removeAttribute(key); // the page has a text equivalent
         holder.setAttribute("aria-hidden", "true");
         Object.assign(holder.firstChild, { className: `pin ${looks}`, style }).replaceChildren(
           name ? icon(name) : text,
@@ -217,8 +217,8 @@ export class StreetMap {
   }
 
   /**
-   * Move each pin that would cover an earlier one to the first free spot on a spiral around its position.
-   * Return the lines from the moved pins to their positions.
+   * Move each pin that would overlap an earlier one to the first free spot on a spiral around its position.
+   * Return the leader lines that connect the moved pins to their true positions.
    */
   spreadPins() {
     const taken = [];
@@ -236,12 +236,12 @@ export class StreetMap {
     return leaders;
   }
 
-  /** Move the map so that it shows all positions. */
+  /** Fit the view to ``positions``. */
   fit(positions, padding = 48) {
     this.#show(extentOf([positions.map(coordinates)]), padding);
   }
 
-  /** Move the map so that it shows the zones, or else all streets. */
+  /** Fit the view to the zones, or to the whole base map if there are no zones. */
   showAll() {
     this.#show(extentOf(this.#zones.features.flatMap(({ geometry }) => ringsOf(geometry))) ?? this.#base.bounds, 16);
   }

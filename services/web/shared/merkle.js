@@ -1,4 +1,4 @@
-// Verify the log's checkpoints and receipts, as dispatcher/log/tree does. Hashes arrive in base64.
+// Verification of the log's checkpoints and receipts, mirroring dispatcher/log/tree. Hashes are base64-encoded.
 
 const utf8 = (text) => new TextEncoder().encode(text);
 const decoded = (text) => Uint8Array.from(atob(text), (byte) => byte.charCodeAt(0));
@@ -9,10 +9,10 @@ const parent = (left, right) => hash([1], decoded(left), decoded(right));
 
 const KEY_ID_BYTES = 4;
 const HASH_BYTES = 32;
-// A leaf has its version, its event's sequence and a digest, and then a commitment for each person.
+// A leaf consists of a version, the event's sequence number and a digest, followed by one commitment per person.
 const LEAF_HEAD_BYTES = 41;
 
-/** Return the text of a signed note. Throws unless this key has signed it. */
+/** Verify a signed note and return its text. Throws if it was not signed with this key. */
 async function openNote(note, verifierKey) {
   const [, name, keyId, key] = /^([^+]+)\+([\da-f]{8})\+(.+)$/.exec(verifierKey);
   const [, text, signer, signed] = /^(.+\n)\n— (\S+) (\S+)\n$/s.exec(note);
@@ -21,24 +21,24 @@ async function openNote(note, verifierKey) {
   );
   const isValid = await crypto.subtle.importKey("raw", decoded(key).slice(1), "Ed25519", false, ["verify"]).then(
     (imported) => crypto.subtle.verify("Ed25519", imported, decoded(signed).slice(KEY_ID_BYTES), utf8(text)),
-    (problem) => problem.name === "NotSupportedError", // older browsers check only the hashes
+    (problem) => problem.name === "NotSupportedError", // browsers without Ed25519 verify only the hashes
   );
   if (!isValid || signer !== name || ids.some((id) => id.getUint32(0) !== Number.parseInt(keyId, 16)))
     throw new Error("the signature does not match the log's key");
   return text;
 }
 
-/** Return the `size` and `root` of a signed checkpoint. Throws if it is not valid. */
+/** Verify a signed checkpoint and return its `size` and `root`. Throws if it is invalid. */
 export async function openCheckpoint({ checkpoint, verifierKey }) {
   const [, origin, size, root] = /^(.+)\n([1-9]\d{0,14})\n(.{44})\n/.exec(await openNote(checkpoint, verifierKey));
   if (!verifierKey.startsWith(`${origin}+`)) throw new Error("the checkpoint is of another log");
   return { size: Number(size), root };
 }
 
-/** Return the number of leaves in the left child of a tree. */
+/** Return the number of leaves in the left subtree. */
 const leftSize = (size) => 2 ** ((size - 1).toString(2).length - 1);
 
-/** Return the roots of an old tree and of the tree that extends it, by a proof of RFC 9162, or nothing. */
+/** Compute the old and new roots from an RFC 9162 consistency proof. The result is falsy if the proof is malformed. */
 async function rootsOf(oldSize, size, proof, knownRoot) {
   if (oldSize === size) {
     const hashes = knownRoot ? [knownRoot, ...proof] : proof;
@@ -54,13 +54,13 @@ async function rootsOf(oldSize, size, proof, knownRoot) {
   return roots && Promise.all(roots.map((root) => parent(sibling, root)));
 }
 
-/** Resolve to whether a tree begins with all leaves of an old one. */
+/** Resolve to whether the consistency proof shows that ``tree`` is an append-only extension of ``old``. */
 export async function extendsTree(old, tree, proof = []) {
   const roots = old.size <= tree.size && (await rootsOf(old.size, tree.size, proof, old.root).catch(() => null));
   return Boolean(roots) && roots[0] === old.root && roots[1] === tree.root;
 }
 
-/** Return the root of a tree with a leaf at an index, by a proof of RFC 9162. Throws if its length is wrong. */
+/** Compute the root from a leaf and its RFC 9162 inclusion proof. Throws if the proof has the wrong length. */
 export async function rootWith(leaf, index, size, proof = []) {
   if (index < 0 || index >= size || size > 1 !== proof.length > 0) throw new Error("the proof is of another leaf");
   if (size === 1) return hash([0], leaf);
@@ -70,7 +70,7 @@ export async function rootWith(leaf, index, size, proof = []) {
     : parent(sibling, await rootWith(leaf, index - left, size - left, rest));
 }
 
-/** Return the lines that a receipt proves, each with the fields of its entry's `pay`. Throws if it is not valid. */
+/** Verify a receipt and return its pay lines, each merged with its entry's `pay` fields. Throws if it is invalid. */
 export async function provedLines(receipt) {
   const { size, root } = await openCheckpoint(receipt);
   const [proved, commitments] = [[], []];

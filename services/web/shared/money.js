@@ -1,18 +1,18 @@
-// Amounts of money: minor units as BigInt, with the decimal places of the currency, which the server sends.
+// Money handling. Amounts are BigInt minor units, and the server supplies each currency's number of decimal places.
 import { gettext, language } from "/assets/shared/language.js";
 
 /**
- * The currency of a Money message: its ISO 4217 code and its number of decimal places.
+ * Return a Money message's currency: the ISO 4217 code and the number of decimal places.
  * @param {api.Money} amount
  */
 export const currencyOf = (amount) => ({ code: amount?.currencyCode ?? "", digits: amount?.digits ?? 0 });
 
-/** Whole minor units. protobuf's JSON writes an int64 as text and omits 0; a Number is an average. */
+/** Convert an amount to a BigInt. Protobuf JSON sends an int64 as a string and omits 0; averages arrive as numbers. */
 export const minorUnits = (sent) => (typeof sent === "number" ? BigInt(Math.round(sent)) : BigInt(sent ?? 0));
 
 export const sum = (amounts) => amounts.reduce((total, amount) => total + amount, 0n);
 
-/** The currency of the market that the page shows, whether it has rides, and its time in seconds since the Unix epoch. */
+/** The current market's currency, whether it offers rides, and its time in seconds since the Unix epoch. */
 export const market = {
   currency: { code: "", digits: 0 },
   hasRides: false,
@@ -25,14 +25,14 @@ export const market = {
   },
 };
 
-/** Attributes of an input for an amount of money. */
+/** Attributes for a money input. */
 export const AMOUNT = {
   inputmode: "decimal",
   pattern: "\\d{0,9}([.,]\\d*)?",
   title: gettext("an amount such as 12.40"),
 };
 
-/** The market's minor units of an amount such as 12.40 or 12,40, as text. An empty text is 0. */
+/** Parse an amount such as 12.40 or 12,40 into minor units, returned as a string. An empty string gives "0". */
 export function minorUnitsOf(text, { digits } = market.currency) {
   const [whole, part = ""] = text.trim().split(/[.,]/);
   return String(BigInt((whole || "0") + part.padEnd(digits, "0").slice(0, digits)));
@@ -49,7 +49,7 @@ function format({ code, digits }, short) {
       maximumFractionDigits: digits,
       trailingZeroDisplay: short ? "stripIfInteger" : "auto",
     };
-    // Without the browser's region, so that an amount looks the same as in the sentences of the server.
+    // Omit the browser's region, so that amounts are formatted the same way as in server messages.
     formats.set(
       key,
       new Intl.NumberFormat(language, code ? { style: "currency", currency: code, ...options } : options),
@@ -58,20 +58,20 @@ function format({ code, digits }, short) {
   return formats.get(key);
 }
 
-/** An amount as text: 1240 in USD is $12.40. ``short``: without decimal places that are all zero. */
+/** Format an amount in minor units: 1240 in USD is $12.40. ``short`` drops the decimals if they are all zero. */
 export function money(amount, currency, short = false) {
   const minor = minorUnits(amount);
   const { digits } = currency;
   const text = String(minor < 0n ? -minor : minor).padStart(digits + 1, "0");
   const point = text.length - digits;
-  // Intl reads decimal text exactly, where a Number would lose the last digits of a large amount.
+  // Intl formats a decimal string exactly, whereas a Number would lose precision for large amounts.
   return format(currency, short).format(
     `${minor < 0n ? "-" : ""}${text.slice(0, point)}${digits ? `.${text.slice(point)}` : ""}`,
   );
 }
 
 /**
- * A Money message as text.
+ * Format a Money message.
  * @param {api.Money} amount
  */
 export const moneyOf = (amount) => money(amount?.minorUnits, currencyOf(amount));

@@ -1,11 +1,11 @@
-// The policy in sentences for couriers: what holds now, and what an announced policy changes.
+// A plain-language summary of the policy for couriers: the current rules, and any announced changes.
 import { ask } from "/assets/shared/calls.js";
 import { $, el, table } from "/assets/shared/elements.js";
 import { epoch, exactTime, useTimeZone } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { money } from "/assets/shared/money.js";
 
-// A policy is long and seldom changes, so the page asks for it less often than for other data.
+// The policy is large and rarely changes, so it is polled less often than other data.
 const EVERY_MS = 60_000;
 
 const list = (sentences) => el("ul", { class: "sentences" }, ...sentences.map((sentence) => el("li", {}, sentence)));
@@ -37,7 +37,7 @@ function showChange({ effectiveTime }, { newSentences, endingSentences, differen
   );
 }
 
-/** Return what the announced policy would have paid a courier, or an empty text if there is nothing to reprice. */
+/** Describe what a courier would have earned under the announced policy; "" if there is no past work to reprice. */
 async function describeOwnPay(courierId, currency) {
   const { courier: { pay = {} } = {}, cannotEstimate } = await ask("OversightService/PreviewMyPay", { courierId });
   if (cannotEstimate)
@@ -56,15 +56,15 @@ async function describeOwnPay(courierId, currency) {
 }
 
 /**
- * Fill the page's sections `change` and `notice`, and keep them current. ``courierId``: whose pay to preview, if
- * anyone's. ``more``: elements for the end of the notice.
+ * Render the page's `change` and `notice` sections and keep them up to date. If ``courierId`` is given, preview the
+ * effect on that courier's pay. Any ``more`` elements are appended to the notice.
  */
 export function followPolicy(courierId = "", ...more) {
   let lastResponse = "";
   const load = async () => {
     const response = await ask("OversightService/GetPolicy");
     const { policy, shortNotice, announced, announcedChange = {} } = response;
-    if (JSON.stringify(response) === lastResponse) return; // keep what the reader has opened or selected
+    if (JSON.stringify(response) === lastResponse) return; // preserve expanded sections and selected text
     lastResponse = JSON.stringify(response);
     useTimeZone(policy.timeZone || "UTC");
     $("notice").replaceChildren(
@@ -79,7 +79,7 @@ export function followPolicy(courierId = "", ...more) {
       const title = $("change").firstElementChild;
       describeOwnPay(courierId, { code: policy.currencyCode, digits: response.currencyDigits ?? 0 }).then(
         (text) => text && title.after(el("p", {}, el("strong", {}, text))),
-        () => {}, // the announcement is complete without this line
+        () => {}, // the pay preview is optional
       );
     }
   };

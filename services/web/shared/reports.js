@@ -1,4 +1,4 @@
-// Download the documents of the Platform Work Directive, which the server computes from its log.
+// Downloads of the Platform Work Directive documents, which the server generates from the event log.
 import { ask } from "/assets/shared/calls.js";
 import { attempting, el, errorLine, icon, saveFile } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
@@ -9,7 +9,7 @@ const ERRORS = {
 };
 
 /**
- * Create a form with ``fields`` and a button, which saves the document of ``request()``.
+ * Create a form with ``fields`` and a button that downloads the document specified by ``request()``.
  * @param {string} label
  * @param {() => api.GetReportRequest} request
  */

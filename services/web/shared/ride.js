@@ -1,11 +1,11 @@
-// What a rider sees both on /orders and on a tracking link: the car, the bill, and the form for a rating.
+// Rider components shared by /orders and the tracking page: the vehicle, the bill and the rating form.
 import { attempting, el, errorLine, field, icon, table } from "/assets/shared/elements.js";
 import { capital, plainName, words } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { currencyOf, minorUnits, money, sum } from "/assets/shared/money.js";
 
 /**
- * Write a vehicle as "K 4711 · Toyota Corolla, white". Without a description, it is "".
+ * Format a vehicle as "K 4711 · Toyota Corolla, white". Returns "" if there is no description.
  * @param {api.VehicleDescription} [vehicle]
  */
 export const describeVehicle = ({ plate, colour, makeAndModel } = {}) =>
@@ -17,14 +17,14 @@ export const EXPENSES = {
   EXPENSE_KIND_CONGESTION_CHARGE: gettext("Congestion charge"),
   EXPENSE_KIND_AIRPORT_FEE: gettext("Airport fee"),
 };
-// By the state of a ride: the name of the part of its charge that no line explains.
+// The label for any part of the charge that is not itemised, keyed by the ride's state.
 const REMAINDERS = {
   JOB_STATE_COMPLETED: gettext("Adjustment"),
   JOB_STATE_CANCELLED: gettext("Cancellation fee"),
 };
 
 /**
- * Return what an ended job has cost its client in all, in minor units.
+ * Return the client's total cost for a finished job, in minor units.
  * @param {api.JobMoney} totals
  */
 export const totalOf = ({ fareMinorUnits, expensesMinorUnits, tipMinorUnits, refundedMinorUnits }) =>
@@ -38,7 +38,7 @@ function lineName({ kind, rule }) {
 }
 
 /**
- * Create the bill of an ended ride, or nothing if it has cost nothing.
+ * Create the bill for a finished ride, or return null if nothing was charged.
  * @param {Partial<api.Job>} ride
  */
 export function billOf({ state, fare, expenses = [], money: totals = {} }) {
@@ -71,7 +71,7 @@ export function billOf({ state, fare, expenses = [], money: totals = {} }) {
 }
 
 /**
- * Create the form for a rating. It asks for the stars first.
+ * Create the rating form. The comment field and the submit button appear once a star rating is selected.
  * @param {(rating: { stars: number, comment: string }) => Promise<unknown>} send
  */
 export function ratingForm(send) {

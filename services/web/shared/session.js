@@ -1,15 +1,15 @@
-// Sign the viewer in and out, with a token or at an identity provider, and keep the session alive.
+// Sign-in and sign-out, with a token or through an identity provider, and session renewal.
 import { onRefusal, RETRY_MS, readResponse, reopenFeeds } from "/assets/shared/calls.js";
 import { $, attempting, button, el, errorLine, field, openDialog, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
 const CHECK_MS = 60_000;
-// Seconds before its end at which a token is renewed. Browsers run the timers of hidden tabs only once a minute.
+// Renew a token this many seconds before it expires. Browsers throttle timers in background tabs to once per minute.
 const RENEW_S = 150;
 let viewer = { role: "", person_id: "" };
 const isViewer = (session) => session.role === viewer.role && session.person_id === viewer.person_id;
 
-/** The id of the signed-in person; empty for an anonymous viewer. */
+/** Return the signed-in person's ID, or "" for an anonymous viewer. */
 export const viewerId = () => viewer.person_id;
 
 const whySignedOut = (session) =>
@@ -17,28 +17,23 @@ const whySignedOut = (session) =>
     ? gettext("Your session on this device was ended. Sign in again, or ask an operator for a new invitation.")
     : gettext("You are signed out: your token has expired, or you signed out in another tab.");
 
-/**
- * Load the page again, without anything that the previous viewer saw or typed. The sign-in dialog then shows the
- * notice.
- */
+/** Reload the page, discarding whatever the previous viewer saw or typed. The sign-in dialog then shows ``notice``. */
 function startAgain(notice) {
-  for (const form of document.forms) form.reset(); // some browsers keep typed text when a page loads again
+  for (const form of document.forms) form.reset(); // some browsers preserve form input across a reload
   if (notice) sessionStorage.setItem("notice", notice);
   location.reload();
 }
 
 let lastTurn = Promise.resolve();
 
-/**
- * Change the session one step at a time: a refresh token may work only once, and a renewal must not undo a sign-out.
- */
+/** Serialise session changes, because a refresh token may be single-use and a renewal must not undo a sign-out. */
 function inTurn(work) {
   if (navigator.locks) return navigator.locks.request("session", work);
-  lastTurn = lastTurn.then(work, work); // without HTTPS, tabs share no locks
+  lastTurn = lastTurn.then(work, work); // Web Locks require HTTPS, so this only serialises within the tab
   return lastTurn;
 }
 
-/** Return the viewer. A provider's token that ends soon is renewed first. Throws if the viewer is not known now. */
+/** Fetch the viewer, first renewing a provider token that is about to expire. Throws on a temporary failure. */
 function currentViewer() {
   const read = async () => readResponse(await fetch("/session"));
   const renewed = async () => {
@@ -63,7 +58,7 @@ function checkLater() {
   );
 }
 
-/** Start again if the server no longer accepts the viewer. Resolves to true if the viewer has a new token. */
+/** Reload the page if the viewer has changed or been signed out. Resolves to true if the token has been renewed. */
 function checkViewer() {
   const check = async () => {
     if (!viewer.role) return false;
@@ -71,10 +66,10 @@ function checkViewer() {
     try {
       session = await currentViewer();
     } catch {
-      return false; // the next check tries again
+      return false; // retry at the next check
     }
     if (!isViewer(session)) {
-      if (!session.role) viewer = session; // only the first check learns why, so no other may follow
+      if (!session.role) viewer = session; // prevent further checks: only the first one receives the sign-out reason
       startAgain(session.role ? "" : whySignedOut(session));
       return false;
     }
@@ -90,9 +85,9 @@ function checkViewer() {
   return checking;
 }
 
-/** The cache with couriers' receipts. Only their own sign-out deletes it, so that the server cannot. */
+/** The cache of couriers' receipts. Only an explicit sign-out clears it, so that the server cannot wipe it. */
 export const RECEIPTS = "receipts";
-/** The same for the versions of the shifts that they have seen. */
+/** The cache of the shift versions that couriers have seen, which is protected in the same way. */
 export const SHIFTS = "shifts";
 export const forgetPay = () => Promise.allSettled([RECEIPTS, SHIFTS].map((name) => globalThis.caches?.delete(name)));
 
@@ -106,7 +101,7 @@ export async function signOut() {
 
 const signIn = async (token) => readResponse(await fetch("/session", { method: "POST", body: token }));
 
-/** Open the dialog that signs somebody in. ``notice``: why it is necessary. */
+/** Open the sign-in dialog. ``notice`` explains why the viewer needs to sign in. */
 export function askToSignIn(notice = "") {
   const token = el("input", {
     name: "token",
@@ -148,17 +143,17 @@ export function askToSignIn(notice = "") {
   ).id = "sign-in";
 }
 
-/** Return the token or one-time code after # in the address, and remove it from there. */
+/** Return the token or one-time code in the URL fragment, and remove it from the URL. */
 function secretInAddress() {
   const match = /^#(?:token|code)=(.+)$/.exec(location.hash);
   if (match) history.replaceState(null, "", location.pathname + location.search);
   return match && decodeURIComponent(match[1]);
 }
 
-/** Resolve to whether the viewer wants to go on as another person. Closing the dialog means no. */
+/** Ask whether the viewer wants to switch to another person's account. Closing the dialog resolves to false. */
 function askToSwitch(people) {
   const names = people.map((person) => person.display_name || person.person_id);
-  // Anybody can choose the viewer's name.
+  // Show the IDs if the names match, because anyone can copy the viewer's display name.
   const [viewer, other] = names[0] === names[1] ? people.map(({ person_id }) => `${names[0]} (${person_id})`) : names;
   const text = gettext(
     "You are signed in as {viewer}. This link signs you in as another person, {other}, who then sees what you enter.",
@@ -185,7 +180,7 @@ function askToSwitch(people) {
   });
 }
 
-/** Return the session after a link's token or code. Another person's session ends only if the viewer agrees. */
+/** Sign in with a link's token or code and return the session. Asks before replacing another person's session. */
 async function followLink(secret, session) {
   if (session.role) {
     const { people } = await readResponse(await fetch("/session/preview", { method: "POST", body: secret }));
@@ -194,7 +189,7 @@ async function followLink(secret, session) {
   return signIn(secret);
 }
 
-/** Return the viewer, and keep the session alive. A token or a one-time code after # in the address signs in. */
+/** Return the viewer and keep the session alive. If the URL fragment has a token or one-time code, sign in with it. */
 export async function startSession() {
   let notice = sessionStorage.getItem("notice") ?? "";
   let session = null;
@@ -221,7 +216,7 @@ export async function startSession() {
   viewer = session;
   checkLater();
   if (notice && viewer.role)
-    toast(notice); // people open the link of their invitation again, which works only once
+    toast(notice); // typically a signed-in viewer has reopened their single-use invitation link
   else if (notice || session.signed_out) askToSignIn(notice || whySignedOut(session));
   return viewer;
 }

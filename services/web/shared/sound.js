@@ -1,10 +1,10 @@
-// The sound with which a page asks for attention.
+// The alert sound that a page plays to get the viewer's attention.
 
 const NOTES_HZ = [880, 1175, 1568];
 const NOTE_S = 0.16;
 let audio = null;
 
-// Browsers play sound only after a tap or a key.
+// Browsers only allow audio after a tap or a key press.
 for (const name of ["click", "keydown"])
   addEventListener(
     name,
@@ -16,7 +16,7 @@ for (const name of ["click", "keydown"])
   );
 export const isSilent = () => !audio;
 
-/** Play three notes, and vibrate. */
+/** Play a three-note chime and vibrate the device. */
 export function ring() {
   if (!audio) return;
   navigator.vibrate?.([250, 100, 250]);

@@ -1,4 +1,4 @@
-// The stops of a job: how all pages find them and name them.
+// Helpers that all pages use to find and label a job's stops.
 import { ask } from "/assets/shared/calls.js";
 import { placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
@@ -41,20 +41,20 @@ const attemptsAt = (job, stop) => routeOf(job).filter((attempt) => orderedId(att
 export const latestAttempt = (job, stop) => attemptsAt(job, stop).at(-1) ?? stop;
 
 /**
- * Return where a job goes: the latest attempt at its drop-off, also if the goods return.
+ * Return a job's destination: the latest drop-off attempt, even if the goods are being returned.
  * @param {api.Job} job
  */
 export const dropoffOf = (job) =>
   latestAttempt(job, job.stops.find(({ purpose }) => purpose === DROPOFF) ?? job.stops.at(-1));
 
 /**
- * Return when a job is due to be picked up: as booked, or back from its arrival, or when it was placed.
+ * Return a job's due pickup time: the booked time, a time derived from the requested arrival, or the order time.
  * @param {api.Job} job
  */
 export const duePickupOf = (job) => job.stops[0].after ?? job.duePickupTime ?? job.placeTime;
 
 /**
- * Return the time from which the market derives the pickup: the start of the first window, or a ride's deadline.
+ * Return the time from which the market derives the pickup time: the start of the first window, or a ride's deadline.
  * @param {Partial<api.JobSpec>} spec
  */
 export function bookedTimeOf({ kind, pickupAfter, pickupBefore, stops = [], dropoffAfter, dropoffBefore }) {
@@ -63,7 +63,7 @@ export function bookedTimeOf({ kind, pickupAfter, pickupBefore, stops = [], drop
 }
 
 /**
- * Return the ETA of a stop, if it is open and has one.
+ * Return an open stop's ETA, if it has one.
  * @param {api.Job} job
  * @param {api.JobStop} stop
  */
@@ -73,9 +73,9 @@ export function etaOf({ stops, courier = {} }, stop) {
   return courier.expectedStopTimes?.[stops.slice(1).filter(isOpen).indexOf(stop)];
 }
 
-// --- after nobody was there
+// --- follow-ups when nobody answers the door
 
-/** The names of the choices that the courier and the desk have. */
+/** Labels for the follow-up actions available to the courier and the desk. */
 export const FOLLOW_UPS = {
   deliver: gettext("Deliver after all"),
   correct: gettext("Correct the address and deliver"),
@@ -87,7 +87,7 @@ export const FOLLOW_UPS = {
 export const hasGoodsAboard = ({ state, kind }) => state === "JOB_STATE_PICKED_UP" && kind === "JOB_KIND_DELIVERY";
 
 /**
- * Return the stops of a delivery in progress that have failed, unless a later attempt has ended.
+ * Return the failed stops of a delivery in progress, excluding those superseded by a later attempt that has finished.
  * @param {api.Job} job
  */
 export function missedStops(job) {
@@ -99,14 +99,14 @@ export function missedStops(job) {
 }
 
 /**
- * Whether only second attempts and the return are left of a job.
+ * Return whether a job's only remaining stops are second attempts or the return.
  * @param {api.Job} job
  */
 export const hasOnlyFollowUps = ({ stops }) =>
   stops.filter(isOpen).every(({ purpose }) => [SECOND_ATTEMPT, RETURN].includes(purpose));
 
 /**
- * Say where the goods return to, unless somebody names another address.
+ * Return a sentence stating where the goods will be returned unless another address is chosen.
  * @param {api.Job} job
  */
 export function returnSentence(job) {
@@ -135,7 +135,7 @@ const FAILURES = {
 const lacksAddress = ({ purpose, place }) => purpose === HANDOVER && !place.label;
 
 /**
- * Name a stop: its purpose as a `title`, its `contact`, its `address`, and all three as one `line`.
+ * Return a stop's labels: `title` (its purpose), `contact`, `address`, and a `line` that combines all three.
  * @param {api.JobStop} stop
  */
 export function stopName(stop) {
@@ -146,19 +146,19 @@ export function stopName(stop) {
 }
 
 /**
- * Return [text, tone] of a stop that is neither open nor served, as `badge` takes them.
+ * Return the [text, tone] arguments to `badge` for a stop that is neither open nor served.
  * @param {api.JobStop} stop
  * @returns {[text: string, tone: string]}
  */
 export const stopFailure = ({ state, nobodyThere }) =>
   nobodyThere ? [gettext("nobody there"), "bad"] : FAILURES[state];
 
-// The addresses by request.
+// Cached reverse geocoding results, keyed by request.
 /** @type {Map<string, Promise<api.Address | undefined>>} */
 const addresses = new Map();
 
 /**
- * Resolve to the address at a position, if the market finds one.
+ * Reverse-geocode a position. Resolves to undefined if no address is found or the lookup fails.
  * @param {api.ReverseGeocodeRequest} request
  */
 export function addressAt(request) {
@@ -174,7 +174,7 @@ export function addressAt(request) {
 }
 
 /**
- * Label a stop that has only a position with the nearest address.
+ * Set an unlabelled stop's label to the nearest address.
  * @param {api.JobStop} stop
  */
 export async function labelStop({ place }) {

@@ -1,10 +1,10 @@
-// How to draw the tiles of the base map: areas, streets and labels, for each schema of vector tiles.
+// Base map styles (areas, streets and labels) for each supported tile schema.
 import { inMarket } from "/assets/shared/calls.js";
 import { colour } from "/assets/shared/elements.js";
 
 export const STREETS = "streets";
 
-// Widths in pixels by zoom: of main streets, of other streets and of paths.
+// Line widths for main streets, other streets and paths, as [zoom, pixels] pairs.
 const WIDTHS = {
   main: [
     [8, 0.8],
@@ -22,7 +22,7 @@ const WIDTHS = {
   ],
 };
 const width = (kind) => ["interpolate", ["exponential", 1.5], ["zoom"], ...WIDTHS[kind].flat()];
-// Before version 4, Protomaps wrote "pmap:" before its keys.
+// Before version 4, Protomaps prefixed its keys with "pmap:".
 const among = (key, ...names) => ["in", ["coalesce", ["get", key], ["get", `pmap:${key}`], ""], ["literal", names]];
 const NAME = ["coalesce", ["get", "name:latin"], ["get", "name"]];
 const NAMED = ["any", ["has", "name"], ["has", "name:latin"]];
@@ -38,7 +38,7 @@ const line = (layer, kind, filter, more = {}) => ({
   "source-layer": layer,
   filter,
   layout: { "line-join": "round", "line-cap": "round" },
-  // From far away, streets are thin lines without edges.
+  // At low zoom levels, streets are thin lines without an outline.
   paint: {
     "line-color":
       kind === "main" ? colour("map-main") : ["step", ["zoom"], colour("map-edge"), 13, colour("map-street")],
@@ -88,7 +88,7 @@ const SCHEMAS = {
     { ...street("transportation_name", theme), minzoom: 14 },
     label("place", theme, among("class", ...PLACES)),
   ],
-  // A road network gives each street its speed in km/h.
+  // Tiles built from a road network classify streets by their speed in km/h.
   streets: (theme) => [
     area("water", "map-water", { filter: ["==", ["geometry-type"], "Polygon"] }),
     line("water", "main", ["==", ["geometry-type"], "LineString"], {
@@ -110,7 +110,7 @@ const SCHEMAS = {
   raster: () => [{ type: "raster", paint: { "raster-saturation": -0.5 } }],
 };
 
-/** The source of the tiles that the server describes. */
+/** Return the MapLibre source for the server's tile description. */
 export const streetSource = ({ tiles, schema, zooms: [minzoom, maxzoom], bounds, attribution }) => ({
   type: schema === "raster" ? "raster" : "vector",
   tiles: [location.origin + inMarket(tiles)],
@@ -121,7 +121,7 @@ export const streetSource = ({ tiles, schema, zooms: [minzoom, maxzoom], bounds,
   ...(schema === "raster" && { tileSize: 256 }),
 });
 
-/** The layers of the tiles in the colours of the current theme; none without tiles. */
+/** Return the base map layers in the current theme's colours, or an empty list if there are no tiles. */
 export const streetLayers = (base, theme) =>
   (base.tiles ? SCHEMAS[base.schema](theme) : []).map((layer, index) => ({
     id: `${STREETS}-${index}`,
@@ -156,7 +156,7 @@ function labelImage(text) {
   return pen.getImageData(0, 0, canvas.width, canvas.height);
 }
 
-/** Draw each label when the map first needs it, in the fonts of the device. The name of its image is theme/text. */
+/** Render each label on demand as an image, using the device's fonts. Image IDs have the form theme/text. */
 export function drawLabels(gl) {
   gl.on("styleimagemissing", ({ id }) => {
     if (!gl.hasImage(id)) gl.addImage(id, labelImage(id.slice(id.indexOf("/") + 1) || " "), { pixelRatio: SCALE });

@@ -1,16 +1,16 @@
-// The timesheet of a courier who is paid by the hour, for the courier and for the desk.
+// The timesheet of an hourly-paid courier, shown to the courier and on the desk.
 import { badge, el } from "/assets/shared/elements.js";
 import { epoch, localDate, minutes, moment, seconds, shortTime } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { currencyOf, money, moneyOf } from "/assets/shared/money.js";
 
-/** Seconds as hours and minutes, such as "152:05". */
+/** Format seconds as hours and minutes, such as "152:05". */
 export function hoursText(worked) {
   const all = Math.round(worked / 60);
   return `${Math.floor(all / 60)}:${String(all % 60).padStart(2, "0")}`;
 }
 
-/** Seconds as hours, minutes and any seconds, such as "2:59:36". Rounded hours would not give the amount. */
+/** Format seconds as "2:59:36", omitting ":00" seconds. With rounded hours, the pay calculation would not add up. */
 function exactHours(worked) {
   const all = Math.round(worked);
   const rest = all % 60;
@@ -21,7 +21,7 @@ function exactHours(worked) {
 export const workedSeconds = (rows) => rows.reduce((all, { shift }) => all + seconds(shift.worked), 0);
 
 /**
- * Return the sentences that say why a shift may be wrong.
+ * Return sentences explaining why a shift's times may be wrong.
  * @param {api.Shift} shift
  */
 const doubts = ({ quietSince, claim }) =>
@@ -41,7 +41,7 @@ export function shiftTimes({ startTime, endTime }) {
 }
 
 /**
- * Return the elements for a GetTimesheetResponse. ``control(row)``: the button of a row, if it has one.
+ * Render a GetTimesheetResponse. ``control(row)`` returns the row's button, if any.
  * @param {api.GetTimesheetResponse} response
  */
 export function timesheet({ rows = [], gross }, control) {

@@ -1,4 +1,4 @@
-// The dialog in which a driver or an operator says what riders see of the driver: the vehicle, and a number to call.
+// The dialog in which a driver or an operator edits the details shown to riders: the vehicle and a phone number.
 import { ask, requestId } from "/assets/shared/calls.js";
 import { attempting, el, errorLine, field, openDialog, PHONE, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
@@ -42,7 +42,7 @@ function showDialog({ personId, vehicle = {}, phone: number, sharesPhone }, isOw
   const dialog = openDialog(gettext("What riders see"), form, "narrow");
 }
 
-/** Open the dialog for a driver. ``isOwn``: the viewer is that driver. ``done()``: runs after a change. */
+/** Open the dialog for a driver. ``isOwn`` is true if the viewer is that driver. ``done()`` runs after saving. */
 export async function openVehicle(personId, isOwn, done = () => {}) {
   try {
     showDialog((await ask("PeopleService/GetProfile", { personId })).profile, isOwn, done);

@@ -1,4 +1,4 @@
-// Keep the newest checkpoint of the market's log and the courier's receipts, and warn if the past has changed.
+// Stores the latest log checkpoint and the courier's receipts on the device, and warns if the log has been altered.
 import { ask, marketInAddress } from "/assets/shared/calls.js";
 import { $, button, el, saveFile, showItems } from "/assets/shared/elements.js";
 import { epoch, exactTime, localDate, monthAfter } from "/assets/shared/formats.js";
@@ -10,19 +10,19 @@ import { forgetPay, RECEIPTS, SHIFTS, viewerId } from "/assets/shared/session.js
 
 const LOGS = "logs";
 const KEPT_RECEIPTS = 100;
-// The server gives no receipt for more events.
+// The maximum number of events for which the server issues a receipt.
 const RECEIPT_EVENTS = 2000;
 const CALL_MS = 20_000;
 const SEALING_PAUSE_MS = 10_000;
-// A server that gives statements but no proofs for this long has had time to hash its log.
+// Warn if the server returns statements but no proofs for this long, which is ample time to hash its log.
 const REFUSAL_S = 86_400;
-// Fewer failures in a row can be chance, such as the last call of one shift and the first of the next.
+// Fewer consecutive failures could be coincidence, such as the last request of one shift and the first of the next.
 const REFUSALS = 4;
-// On the viewer's own computer, each demonstration is a new market at the same address.
+// On localhost, each demo run creates a new market at the same URL.
 const IS_LOCAL = ["localhost", "127.0.0.1"].includes(location.hostname);
 const now = () => Date.now() / 1000;
 
-// --- what the device keeps. Unlike localStorage, a cache shows each write to all tabs at once, and has enough space.
+// --- device storage. Unlike localStorage, the Cache API has enough space, and all tabs see each write immediately.
 
 const marketId = () => marketInAddress() || [...markets][0];
 const pathOf = (...parts) => `/kept/${[marketId(), ...parts].map(encodeURIComponent).join("/")}/`;
@@ -31,8 +31,8 @@ const write = async (cacheName, path, value) =>
   (await caches.open(cacheName)).put(path, new Response(JSON.stringify(value)));
 
 /**
- * Run ``work(log)`` in one tab at a time, then keep the log and show its warnings. `log.newest`: the last checkpoint.
- * `log.alarms`: the checkpoints that a later one did not extend, each with that `conflict`.
+ * Run ``work(log)`` under a cross-tab lock, then show the log's warnings and save it. `log.newest` is the latest
+ * checkpoint. `log.alarms` lists the checkpoints that a later one did not extend, with the later one as `conflict`.
  */
 const withLog = (work) =>
   navigator.locks.request(pathOf(), async () => {
@@ -42,7 +42,7 @@ const withLog = (work) =>
     await write(LOGS, pathOf(), log);
   });
 
-/** Return the addresses of the viewer's receipts from the time after so many alarms, the oldest first. */
+/** Return the cache keys of the viewer's receipts stored while the alarm count was ``alarms``, oldest first. */
 async function receiptsAfter(alarms) {
   const keys = await (await caches.open(RECEIPTS)).keys();
   return keys.filter(({ url }) => url.includes(pathOf(viewerId(), alarms)));
@@ -51,7 +51,7 @@ async function receiptsAfter(alarms) {
 // --- checks
 
 /**
- * Call a method that returns a checkpoint. It becomes the newest, also after an alarm, so that checks go on.
+ * Call a method that returns a checkpoint, and store it as the newest even if it raises an alarm, so checks continue.
  * @param {"LogService/GetCheckpoint" | "LogService/GetReceipt"} method
  * @param {Partial<api.GetReceiptRequest>} request
  */
@@ -68,7 +68,7 @@ async function advance(log, method, request = {}) {
     await forgetPay();
   } else if (old && !(isSameKey && (await extendsTree(old, tree, response.consistency)))) {
     const { consistency, rewinds = [] } = response;
-    // A rewind that the device knew before explains nothing new.
+    // A rewind that the device has already seen cannot explain a new conflict.
     const rewind = rewinds[0]?.time === log.rewindTime ? undefined : rewinds[0];
     log.alarms.push({ ...log.newest, time: now(), conflict: { ...newest, consistency, rewind } });
   }
@@ -78,7 +78,7 @@ async function advance(log, method, request = {}) {
 }
 
 /**
- * Resolve to whether a receipt has the times, jobs and amounts of a statement. It may also have later lines.
+ * Resolve to whether a receipt proves a statement's times, jobs and amounts. The receipt may also contain later lines.
  * @param {api.Receipt} receipt
  * @param {api.GetStatementResponse} response
  */
@@ -101,7 +101,7 @@ async function proves(receipt, { lines = [], transfers = [], total }) {
 }
 
 /**
- * Return whether a statement lacks a line of its period that one of the receipts has.
+ * Return whether a statement is missing any line that a receipt contains for the same period.
  * @param {api.GetStatementResponse} statement
  * @param {api.Receipt[]} receipts
  */
@@ -121,7 +121,7 @@ function lacksLines({ startTime, endTime, lines = [], transfers = [] }, receipts
 }
 
 /**
- * Resolve to whether a statement has lost or changed a line of any kept receipt, whatever its period.
+ * Resolve to whether a statement omits or alters a line from any stored receipt whose period overlaps it.
  * @param {api.GetStatementResponse} statement
  */
 async function hasLostLines(log, statement) {
@@ -132,15 +132,15 @@ async function hasLostLines(log, statement) {
   });
   const receipts = await Promise.all(overlapping.map((path) => read(RECEIPTS, path)));
   if (!lacksLines(statement, receipts)) return false;
-  // A receipt can be newer than the statement.
+  // The receipt may be newer than the statement, so fetch the statement again.
   const request = { workerId: viewerId(), startTime, endTime };
   const again = await ask("PayService/GetStatement", request, AbortSignal.timeout(CALL_MS)).catch(() => statement);
   return lacksLines(again, receipts);
 }
 
-// Whether the last statement, and the last timesheet, lack something that the device holds.
+// Whether the latest statement or timesheet is missing something that is stored on the device.
 const lost = { lines: false, shifts: false };
-// The last statement that was compared with a receipt: its `content`, and the `receipt` if it `agrees`.
+// The last statement checked against a receipt: its `content`, the `receipt`, and whether the receipt `agrees` with it.
 let checked = {};
 
 /** @param {api.GetStatementResponse} statement */
@@ -164,8 +164,8 @@ async function checkReceipt(log, statement) {
 let latest = null;
 
 /**
- * Check the log, and a statement that the server has just sent. Warnings appear in the element `log-warnings`. Resolves
- * to the receipt if it proves the statement.
+ * Verify the log and a newly received statement, showing any warnings in the `log-warnings` element. Resolves to the
+ * receipt if it proves the statement, and otherwise to null.
  */
 export async function witness(statement) {
   if (!isSecureContext || !marketId()) return null;
@@ -174,7 +174,7 @@ export async function witness(statement) {
   const check = async (log) => {
     draw(log);
     if (statement !== latest) return;
-    // A new checkpoint can end the kept receipts. Without one, they still count.
+    // A new checkpoint may raise an alarm that retires the stored receipts. If the request fails, they still apply.
     const checkpoint = advance(log, "LogService/GetCheckpoint");
     await Promise.allSettled([checkpoint]);
     lost.lines = await hasLostLines(log, statement);
@@ -184,13 +184,13 @@ export async function witness(statement) {
       receipt = checked.agrees && !lost.lines ? checked.receipt : null;
       log.refused = null;
     } catch (problem) {
-      // A lost connection counts too: the server has just sent a statement, and could drop only these calls.
+      // Network errors count too: the server has just sent a statement, and could be dropping only these requests.
       log.refused = { first: log.refused?.first ?? now(), last: now(), count: (log.refused?.count ?? 0) + 1 };
       if (JSON.stringify(problem.details)?.includes("LOG_BEING_SEALED"))
         setTimeout(() => statement === latest && witness(statement), SEALING_PAUSE_MS);
     }
   };
-  await withLog(check).catch(() => {}); // the browser may forbid storage
+  await withLog(check).catch(() => {}); // the browser may block storage access
   return receipt;
 }
 
@@ -198,7 +198,7 @@ export async function witness(statement) {
 const versionsOf = ({ rows = [] }) => Object.fromEntries(rows.map((row) => [row.shift.shiftId, Number(row.sequence)]));
 
 /**
- * Warn if a month's timesheet has lost a shift that this device saw in it, or a correction of one.
+ * Warn if a month's timesheet is missing a shift or a shift correction that this device has already seen in it.
  * @param {string} month
  * @param {api.GetTimesheetResponse} sheet
  */
@@ -224,16 +224,16 @@ export async function witnessTimesheet(month, sheet) {
     lost.shifts = await lacksShifts(versions, ...neighbours);
     if (!lost.shifts) await write(SHIFTS, path(), versions);
   };
-  await withLog(check).catch(() => {}); // the browser may forbid storage
+  await withLog(check).catch(() => {}); // the browser may block storage access
 }
 
 // --- warnings
 
-/** Let the browser save a receipt, or a list of checkpoints and receipts. */
+/** Download a receipt, or a list of checkpoints and receipts, as a JSON file. */
 export const saveProof = (name, proof) =>
   saveFile(`${name}-${localDate(now())}.json`, "application/json", [JSON.stringify(proof, null, 1)]);
 
-/** Save a checkpoint, with the receipts from the time after so many alarms. */
+/** Download a checkpoint together with the receipts that were stored when the alarm count was ``alarms``. */
 async function saveEvidence(checkpoint, alarms) {
   const receipts = await Promise.all((await receiptsAfter(alarms)).map((path) => read(RECEIPTS, path)));
   saveProof("evidence", [checkpoint, ...receipts]);
@@ -292,7 +292,7 @@ const card = ({ title, text, more, save }) =>
     save && el("div", { class: "buttons" }, button(gettext("Save the evidence"), save, { icon: "download" })),
   );
 
-/** With the attribute `data-until-saved`, the element leaves out a change once the courier has saved its evidence. */
+/** Render the warnings. If the list has `data-until-saved`, an alarm is hidden once its evidence has been saved. */
 function draw(log) {
   const list = $("log-warnings");
   const warnings = warningsOf(log).filter(({ isSaved }) => !(isSaved && "untilSaved" in list.dataset));

@@ -1,4 +1,4 @@
-// The page of a tracking link: where one job is, when it arrives, and a rating afterwards. It needs no sign-in.
+// The tracking page, which shows one job's location and ETA, and then asks for a rating. No sign-in is required.
 import { readResponse, showConnection, unreachableError } from "/assets/shared/calls.js";
 import { $, el, icon, phoneLink, showItems } from "/assets/shared/elements.js";
 import { capital, epoch, minutes, placeName, shortTime, useTimeZone, vehicleName } from "/assets/shared/formats.js";
@@ -10,7 +10,7 @@ import { billOf, describeVehicle, ratingForm } from "/assets/shared/ride.js";
 
 const EVERY_MS = 5000;
 const PATIENCE_MS = 15_000;
-// From this error of a position on, the page calls it approximate.
+// A position with an accuracy radius larger than this is shown as approximate.
 const COARSE_M = 100;
 // A job that has expired or failed can still be revived by an operator.
 const FINAL = ["COMPLETED", "CANCELLED"];
@@ -55,7 +55,7 @@ const WORDS = {
 };
 
 const stateOf = (job) => job.state.replace("JOB_STATE_", "");
-// Screen readers announce each write to the status, even of the same text.
+// Skip unchanged text, because screen readers announce every write to a live region.
 const write = (id, text) => {
   if ($(id).textContent !== text) $(id).textContent = text;
 };
@@ -77,7 +77,7 @@ const readiness = ({ expectedReadyTime }) =>
   expectedReadyTime &&
   gettext("Your order is expected to be ready at about {time}", { time: shortTime(expectedReadyTime) });
 
-/** Return what a job without a courier at work waits for, if that is its tour or its goods. */
+/** Return the headline for a job that is waiting for its tour or its goods, if that is the case. */
 function waitingHeadline(job) {
   if (job.isKept) return gettext("Your order waits for the next tour");
   if (REACHED[stateOf(job)] !== 1) return undefined;
@@ -85,13 +85,13 @@ function waitingHeadline(job) {
   return readiness(job);
 }
 
-/** Return the large time and its caption while the courier's phone sends no positions. */
+/** Return the [time, caption] to display while the courier's position is stale. */
 const staleTimes = (expectedTime) =>
   epoch(expectedTime) > market.time + 60
     ? [shortTime(expectedTime), gettext("No live location right now. This is the last estimate.")]
     : ["", gettext("No live location right now, so we cannot give a time.")];
 
-/** Return the large time and its caption while a rider waits: when the car comes, or until when it waits for free. */
+/** Return the [time, caption] to display before pickup: the pickup ETA, or the end of the free waiting time. */
 function pickupTimes({ expectedPickupTime, courier, state }) {
   const freeUntil = courier?.freeWaitEndTime;
   if (freeUntil)
@@ -111,7 +111,7 @@ function pickupTimes({ expectedPickupTime, courier, state }) {
   ];
 }
 
-/** Return the large time and its caption for the drop-off. */
+/** Return the [time, caption] to display for the drop-off. */
 function dropoffTimes(job) {
   if (!job.expectedTime) return [shortTime(stateOf(job) === "COMPLETED" ? job.endTime : ""), ""];
   if (job.courier?.isPositionStale) return staleTimes(job.expectedTime);
@@ -176,7 +176,7 @@ function show(job) {
   const state = stateOf(job);
   const words = WORDS[job.kind];
   const reached = REACHED[state] ?? 0;
-  // The car is at the pickup, and its rounded position would send the rider elsewhere.
+  // Hide the car once it is at the pickup, because its rounded position could send the rider to the wrong spot.
   if (job.pickup && state === "AT_PICKUP" && job.courier) job.courier.position = undefined;
   useTimeZone(job.timeZone || "UTC");
   market.time = epoch(job.time);
@@ -219,7 +219,7 @@ function showFacts(job, words) {
     facts,
     ({ textContent }) => textContent,
     (made) => made,
-  ); // the phone link keeps the focus
+  ); // showItems preserves the focus on the phone link
 }
 
 async function rate(rating) {
@@ -247,7 +247,7 @@ function showExpired() {
   );
 }
 
-/** Show the job until nothing can change any more. A page that nobody sees asks nothing. */
+/** Poll the job until it reaches a final state. Polling pauses while the page is hidden. */
 async function follow() {
   for (;;) {
     try {

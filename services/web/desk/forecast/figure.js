@@ -1,6 +1,6 @@
-// The chart of a forecast.
+// Builds the forecast chart.
 
-// The heat map has a row for this many of the largest areas.
+// The maximum number of heat map rows. The largest areas are shown.
 const MAX_ROWS = 15;
 const JOBS_COLOUR = "#1f77b4";
 const COURIERS_COLOUR = "#d95f02";
@@ -10,14 +10,14 @@ const HEAT = [
 ];
 const GRID = "rgba(128,128,128,0.35)";
 
-// Plotly reads tags in a label.
+// Escape labels, because Plotly interprets HTML tags in them.
 const plain = (text) => text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
 
 /**
- * Plotly's data and layout for a GetForecastResponse: jobs and couriers of one ``forecast`` by hour, and a heat map
- * of the areas.
+ * Return the Plotly data and layout for a GetForecastResponse: hourly jobs and couriers for one `forecast`, and a heat
+ * map of the areas.
  *
- * ``gettext`` and ``locale``: as in language.js.
+ * `gettext` and `locale` are as in language.js.
  * @param {api.GetForecastResponse} week
  * @param {api.AreaForecast} forecast
  */
@@ -28,7 +28,7 @@ export function forecastFigure(week, forecast, timeZone, gettext = (text) => tex
     starts.map(new Intl.DateTimeFormat(locale, { ...options, hourCycle: "h23", timeZone }).format);
   const labels = texts({ weekday: "short", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" });
   const days = texts({ weekday: "short", day: "numeric" });
-  // Hours are numbered, because a local time occurs twice when the clocks go back.
+  // The x-axis uses hour indices, because a local time occurs twice when the clocks go back.
   const firstHours = [...days.keys()].filter((hour) => hour && days[hour] !== days[hour - 1]);
   const bars = (y, yaxis, color) => ({
     type: "bar",

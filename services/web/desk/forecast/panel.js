@@ -1,4 +1,4 @@
-// The next week on the operator's page: expected jobs, and the couriers that they need.
+// The desk's forecast for the coming week: the expected jobs, and the couriers needed to serve them.
 import { forecastFigure } from "/assets/desk/forecast/figure.js";
 import { ask } from "/assets/shared/calls.js";
 import * as charts from "/assets/shared/charts.js";
@@ -7,7 +7,7 @@ import { number, seconds, span, when } from "/assets/shared/formats.js";
 import { gettext, locale } from "/assets/shared/language.js";
 
 const RELOAD_MS = 60_000;
-// When to load the forecast again, by performance.now().
+// When to reload the forecast, on the performance.now() clock.
 let againMs = 0;
 
 /** @param {api.GetForecastResponse} response */
@@ -27,7 +27,7 @@ function summary({ market: whole, startTimes, serviceLevelPercent: percent, maxW
   );
 }
 
-/** Load and draw the forecast, at most once a minute. */
+/** Load and render the forecast, at most once per minute. */
 export async function showForecast({ time_zone: timeZone }) {
   if (performance.now() < againMs) return;
   againMs = performance.now() + RELOAD_MS;

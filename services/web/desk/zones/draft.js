@@ -1,9 +1,9 @@
-// The zones that an operator edits, as GeoJSON. Nothing here draws or calls the server.
+// The GeoJSON model of the zones that an operator is editing. It does no rendering and makes no requests.
 import { ringsOf } from "/assets/shared/extent.js";
 
 const SIDE = 0.3;
 
-/** Round a place to about 10 cm. */
+/** Round coordinates to about 10 cm. */
 export const precise = (place) => place.map((degrees) => Number(degrees.toFixed(6)));
 
 export class ZoneDraft {
@@ -11,7 +11,7 @@ export class ZoneDraft {
   selected = -1;
   version = "0";
 
-  /** ``geojson``: a text, which is empty for a market without zones. */
+  /** Load zones from a GeoJSON string, which is empty if the market has no zones. */
   load(geojson, version) {
     this.features = geojson ? JSON.parse(geojson).features : [];
     this.version = version;
@@ -28,7 +28,7 @@ export class ZoneDraft {
     return { type: "FeatureCollection", features: this.features };
   }
 
-  /** Add a square in the middle of the view, whose corners people then move. */
+  /** Add a square zone in the middle of the view, for the operator to reshape. */
   add({ west, south, east, north }) {
     const lng = (west + east) / 2;
     const lat = (south + north) / 2;
@@ -55,7 +55,7 @@ export class ZoneDraft {
     this.selected = Math.min(this.selected, this.features.length - 1);
   }
 
-  /** Set properties of the selected zone. Empty ones are left out. */
+  /** Set properties on the selected zone, dropping any that are empty. */
   describe(properties) {
     const all = { ...this.current.properties, ...properties };
     this.current.properties = Object.fromEntries(
@@ -74,21 +74,21 @@ export class ZoneDraft {
     });
   }
 
-  /** Remove a corner. Three must remain. */
+  /** Remove a corner, unless only three are left. */
   cut(ring, corner) {
     this.#change(ring, (points) => {
       if (points.length > 3) points.splice(corner, 1);
     });
   }
 
-  /** Replace the outline of a zone that has only one. */
+  /** Replace the outline of a zone that has a single ring. */
   outline(points) {
     this.#change(0, (old) => {
       old.splice(0, old.length, ...points);
     });
   }
 
-  /** The first point of a ring is also its last one. Changes see it once. */
+  /** Apply a change to a ring. The closing point duplicates the first, so it is removed and then restored. */
   #change(number, change) {
     const ring = this.rings[number];
     ring.pop();

@@ -1,4 +1,4 @@
-// Draw the edited zones on the map, and let people move and add corners with the pointer.
+// Draws the draft zones on the map, and lets the operator move, add and remove corners with the pointer.
 import { precise } from "/assets/desk/zones/draft.js";
 import { colour } from "/assets/shared/elements.js";
 import { collection } from "/assets/shared/map.js";
@@ -7,7 +7,7 @@ const AREAS = "draft-areas";
 const CORNERS = "draft-corners";
 const middle = ([x, y], [u, v]) => [(x + u) / 2, (y + v) / 2];
 
-/** Corners, and between them the points from which new corners come. */
+/** Return the drag handles: one for each corner, and one at each edge's midpoint for adding a corner. */
 function handles(rings) {
   const handle = (coordinates, properties) => ({
     type: "Feature",
@@ -29,7 +29,7 @@ export class ZoneDrawing {
   #draft;
   #changed;
 
-  /** ``changed()`` runs when a person has changed or selected a zone on the map. */
+  /** `changed()` is called when the operator edits or selects a zone on the map. */
   constructor(gl, draft, changed) {
     this.#gl = gl;
     this.#draft = draft;
@@ -78,14 +78,14 @@ export class ZoneDrawing {
     this.#gl.setPaintProperty(`${AREAS}-lines`, "line-width", ["case", isSelected, 3, 1.5]);
   }
 
-  /** Show or hide the edited zones. */
+  /** Show or hide the draft zones. */
   show(visible) {
     for (const id of [AREAS, `${AREAS}-lines`, CORNERS])
       this.#gl.setLayoutProperty(id, "visibility", visible ? "visible" : "none");
   }
 
   #hold(event, moves, ends) {
-    event.preventDefault(); // the map stays where it is
+    event.preventDefault(); // don't pan the map
     const { ring, corner, isNew } = event.features[0].properties;
     const gl = this.#gl;
     if (isNew) this.#draft.insert(ring, corner, precise(event.lngLat.toArray()));

@@ -1,4 +1,4 @@
-// Edit the zones of the market: on the map, or in the fields beside it. The server checks them before they take effect.
+// The zone editor. Zones are edited on the map or in the form beside it, and validated by the server before publishing.
 import { choose } from "/assets/desk/address.js";
 import { map } from "/assets/desk/map.js";
 import { ZoneDraft } from "/assets/desk/zones/draft.js";
@@ -19,7 +19,7 @@ const say = (text, problem = false) => {
   $("zones-result").replaceChildren(...(problem ? [] : [text].flat()).map((line) => el("li", {}, capital(line))));
 };
 
-/** Show the draft in the fields and on the map. */
+/** Show the draft in the form and on the map. */
 function show() {
   const { features, selected, current, rings } = draft;
   const properties = current?.properties ?? {};
@@ -90,7 +90,7 @@ function versionText(loaded, inForce) {
 async function load(version) {
   let zones = await ask("OversightService/GetZones", { version });
   const inForce = version === "0" ? (zones.version ?? "0") : draft.version;
-  // Only a request that names a version returns the one before it.
+  // The response includes the previous version only if the request specifies a version.
   if (version === "0" && inForce !== "0") zones = await ask("OversightService/GetZones", { version: inForce });
   $("zones-version").textContent = versionText(version === "0" ? inForce : version, inForce);
   previous = zones.previousVersion ?? "0";
@@ -99,7 +99,7 @@ async function load(version) {
   show();
 }
 
-/** Send the zones: only to check them, or to publish them. */
+/** Send the zones to the server, either to validate them or to publish them. */
 async function send(validateOnly) {
   const geojson = draft.features.length ? JSON.stringify(draft.collection) : "";
   const {
@@ -141,7 +141,7 @@ async function open() {
   drawing?.draw();
 }
 
-/** Begin or end the editing. A draft stays while the operator looks at another tab. */
+/** Start or stop editing. The draft is kept while the operator is on another tab. */
 export function editZones(isEditing) {
   if (isEditing) attempt(open)();
   else drawing?.show(false);
