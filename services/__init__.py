@@ -4,6 +4,6 @@ import os
 
 # These must be set before gRPC is imported. Child processes are spawned, never forked, so gRPC need not support forks.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
-# gRPC's core logs a line for each refused call, so clients without a token could fill the disk. To see these lines, set
+# gRPC core logs a line for every rejected call, so unauthenticated clients could fill the disk. To see these lines, set
 # GRPC_VERBOSITY=ERROR.
 os.environ.setdefault("GRPC_VERBOSITY", "NONE")

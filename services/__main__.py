@@ -9,9 +9,9 @@ from types import FrameType
 
 
 def main() -> None:
-    # By default, SIGTERM ends a command without cleanup, and the servers that it started go on.
+    # By default, SIGTERM kills the process without cleanup, leaving any servers that it started running.
     signal.signal(signal.SIGTERM, exit_by_signal)
-    # Imports create many objects and no garbage. By default, Python would scan them again and again.
+    # Imports allocate many objects but no garbage, so the default GC threshold would rescan them repeatedly.
     gc.set_threshold(10_000)
 
     try:
@@ -23,8 +23,8 @@ def main() -> None:
 
 
 def exit_by_signal(number: int, _frame: FrameType | None) -> None:
-    """Clean up and exit with the code that shells use for a command that this signal has ended."""
-    # `timeout` sends its signal twice. The second one must not interrupt the cleanup.
+    """Raise SystemExit so that cleanup runs, using the shell's exit code convention of 128 plus the signal number."""
+    # `timeout` sends its signal twice, and the second signal must not interrupt the cleanup.
     if not isinstance(sys.exception(), SystemExit):
         sys.exit(128 + number)
 

@@ -39,14 +39,14 @@ from services.worker.markets import Markets, announce_new_zones, build_directory
 
 log = logging.getLogger(__name__)
 
-# Database connections: one for the locks, some for the log and its SQL projections, and one for each call that reads.
+# Database connections: one for the locks, several for the log and its SQL projections, and one per read request.
 POOL_SIZE = 12
-# Seconds between two checks that PostgreSQL runs.
+# Seconds between PostgreSQL liveness checks.
 POSTGRES_CHECK_S = 0.1
-# The pause after a restart of PostgreSQL. It doubles, up to the maximum, while restarts fail.
+# The delay after restarting PostgreSQL. It doubles with each failed restart, up to the maximum.
 POSTGRES_RESTART_PAUSE_S = 0.5
 MAX_POSTGRES_PAUSE_S = 30.0
-# The largest number of markets that the log names when the server is ready.
+# The maximum number of markets listed in the "Ready" log message.
 MAX_MARKETS_NAMED = 10
 GUIDE = "docs/guides/production.md"
 
@@ -66,7 +66,7 @@ def _check_new_markets(market_ids: Sequence[str], existing_ids: Sequence[str]) -
 
 
 def find_ignored_settings(settings: Settings, config: MarketConfig, market: Market) -> Iterator[str]:
-    """Yield a warning if a setting for new markets is ignored, because the market exists with another value."""
+    """Yield a warning for each setting that is ignored because the market already exists with a different value."""
     explicit_settings = settings.model_fields_set
     in_force = queries.policy(market)
     configured = copy_message(config.policy)
@@ -107,20 +107,20 @@ class Server:
         self._backups: BackupSchedule | None = None
 
     async def run(self) -> None:
-        """Serve until SIGTERM or SIGINT, then drain. While the market is loading, stop at once.
+        """Serve until SIGTERM or SIGINT, then drain. If the market is still loading, stop immediately.
 
         Raises:
-            SettingsError: A setting is invalid. PostgreSQL has not started yet.
-            MarketHeld: Another process serves the market.
+            SettingsError: A setting is invalid. This is raised before PostgreSQL starts.
+            MarketHeld: Another process is serving the market.
             StaleWriter: Another process has taken over the market.
-            EmbeddedPostgresError: PostgreSQL cannot be started.
-            MarketLost: An unexpected error has occurred.
+            EmbeddedPostgresError: PostgreSQL could not be started.
+            MarketLost: An unexpected error occurred.
         """
         async with self._cleanup:
             if self._settings.run_prometheus and not self._settings.prometheus_url:
                 port = self._cleanup.enter_context(reserve_port())
                 self._prometheus = EmbeddedPrometheus(self._settings, port)
-                # The markets read its alerts as they read those of an operator's own.
+                # Markets read alerts from the embedded Prometheus just as they would from an external one.
                 self._settings = self._settings.model_copy(update={"prometheus_url": self._prometheus.url})
             elif self._settings.alertmanager:
                 raise SettingsError(
@@ -132,7 +132,7 @@ class Server:
     async def _run_with_database(self) -> None:
         stop = stop_event()
 
-        # Check all settings before a database is used.
+        # Validate all settings before touching the database.
         market_settings = resolve_market_settings(self._settings)
         configs = load_market_configs(market_settings.values())
         edge_config = load_edge_config(self._settings)
@@ -160,11 +160,11 @@ class Server:
                 try:
                     await self._serve(markets, market_settings, edge_config, registry, pool, stop)
                 finally:
-                    # After a failure, no task must use the database or start it again while it stops.
+                    # After a failure, stop tasks from using or restarting the database while it shuts down.
                     markets.cancel()
                     markets.close()
             finally:
-                # After a failure, the pool must not connect again while PostgreSQL stops.
+                # After a failure, stop the pool from reconnecting while PostgreSQL shuts down.
                 pool.terminate()
         finally:
             if self._postgres is not None:
@@ -179,7 +179,7 @@ class Server:
         pool: asyncpg.Pool,
         stop: asyncio.Event,
     ) -> None:
-        """Load the markets, then serve them until ``stop`` is set or none is left."""
+        """Load the markets, then serve them until ``stop`` is set or every market has been lost."""
         settings = self._settings
         all_lost = markets.supervision.lost
         postgres_watch = markets.supervision.start(self._restart_postgres_after_failures())
@@ -230,11 +230,11 @@ class Server:
             log.info("stopped; the logs of %d markets hold %d events", len(log_lengths), sum(log_lengths.values()))
 
     def _start_prometheus(self, edge: Edge, registry: Registry) -> dict[str, int]:
-        """Run the embedded Prometheus in the background, if there is one, and return its port by name."""
+        """Start the embedded Prometheus in the background, if enabled, and return its port keyed by name."""
         if self._prometheus is None:
             return {}
 
-        # The markets do not supervise this task, because dispatch must go on without it.
+        # This task is deliberately unsupervised, because dispatch must continue if it fails.
         task = asyncio.create_task(self._prometheus.keep_running(registry, edge.devices.url, edge.prometheus))
         self._cleanup.push_async_callback(end_tasks, [task])
         return {"prometheus": self._prometheus.port}
@@ -242,17 +242,17 @@ class Server:
     def _start_postgres(self) -> str:
         """Start the embedded PostgreSQL and return its URL.
 
-        Call it in the main thread, because PostgreSQL ends with the thread that started it.
+        Call this from the main thread, because PostgreSQL exits when the thread that started it does.
         """
         assert self._postgres is not None, "the settings name no database"
         self._postgres.start()
         return self._postgres.dsn
 
     async def _restart_postgres_after_failures(self) -> None:
-        """Start the embedded PostgreSQL again whenever it ends. The market then loads its log again.
+        """Restart the embedded PostgreSQL whenever it exits. The markets then reload from their logs.
 
-        The pause grows while PostgreSQL ends at once, for example on a full disk. Raises EmbeddedPostgresError if its
-        programs are gone.
+        Restarts back off if PostgreSQL keeps exiting immediately, for example on a full disk. Raises
+        EmbeddedPostgresError if its binaries are missing.
         """
         postgres = self._postgres
         pause_s = POSTGRES_RESTART_PAUSE_S
@@ -272,20 +272,20 @@ class Server:
 def _find_start_warnings(
     markets: Markets, market_settings: Mapping[str, Settings], existing_ids: Sequence[str]
 ) -> Iterator[str]:
-    """Yield the startup warnings of all markets. ``existing_ids``: the markets in the database before the start."""
+    """Yield every market's startup warnings. ``existing_ids`` lists the markets that existed before startup."""
     yield from _check_new_markets([*market_settings], existing_ids)
     for market_id, supervisor in markets.supervisors.items():
         yield from find_ignored_settings(market_settings[market_id], supervisor.host.config, supervisor.host.market)
 
 
 async def _invite_first_operator(settings: Settings, supervisor: MarketSupervisor, edge: Edge) -> str:
-    """Invite the first operator and return the link, or an empty string if the market needs none."""
+    """Invite the first operator and return the link, or an empty string if no invitation is needed."""
     person_id = settings.first_operator
     market = supervisor.host.market
     if not person_id or settings.oidc_issuer or queries.has_invited_device(market, Role.OPERATOR, wall_us()):
         return ""
 
-    # Revoke earlier invitations: their links are in the server's log, and a person's invitations are limited in number.
+    # Revoke earlier invitations, because their links are in the server log and invitations are limited per person.
     for device in queries.devices(market, person_id, wall_us()):
         if device.kind == access_pb.DEVICE_KIND_INVITATION:
             await devices.sign_out(supervisor.host.runtime, person_id, device.device_id, EDGE.person_id)
@@ -301,7 +301,7 @@ async def _invite_first_operator(settings: Settings, supervisor: MarketSuperviso
 
 
 def _announce(settings: Settings, ports: dict[str, int], market_ids: Sequence[str], links: Sequence[str]) -> None:
-    """Log the addresses and the first operator's links, and then write the ports to the ready file."""
+    """Log the addresses and the first operator's sign-in links, then write the ports to the ready file."""
     scheme = "http" if settings.tls_certificate is None else "https"
     http_host = settings.http_address.rpartition(":")[0]
     grpc_host = settings.grpc_address.rpartition(":")[0]
@@ -327,7 +327,7 @@ def _announce(settings: Settings, ports: dict[str, int], market_ids: Sequence[st
 
 
 async def _close_pool(pool: asyncpg.Pool) -> None:
-    """Close the connections. If one was interrupted during a statement, asyncpg aborts all of them and raises."""
+    """Close the pool. If a connection was interrupted mid-statement, asyncpg aborts all connections and raises."""
     try:
         await pool.close()
     except DATABASE_ERRORS as error:

@@ -24,9 +24,9 @@ class CaptionedChart:
 
     @property
     def html(self) -> str:
-        """The chart as an HTML element; the page provides the script."""
+        """The chart as an HTML element. The page must include plotly.js."""
         options = {"displayModeBar": False, "responsive": True}
-        # Plotly takes a tenth of a second to check a template that is set on a figure.
+        # Add the template to the dict, because Plotly takes about 0.1 s to validate one that is set on a figure.
         figure = self.figure.to_dict()
         figure["layout"]["template"] = plotly.io.templates["simple_white"].to_plotly_json()
         return str(plotly.io.to_html(figure, include_plotlyjs=False, full_html=False, config=options, validate=False))
@@ -37,8 +37,8 @@ class Row:
     """A table row.
 
     Attributes:
-        cells: The texts of its cells; empty for a heading row.
-        family: The family of measures that a heading row introduces.
+        cells: The text of each cell. Empty for a heading row.
+        family: The measure family that a heading row introduces.
         clear: Whether to highlight the row, for example because its confidence interval excludes zero.
     """
 
@@ -51,7 +51,7 @@ class Row:
 class Section:
     """A table with its title and an introduction.
 
-    ``is_text`` aligns the cells to the left, and ``is_collapsed`` hides the table until the reader opens it.
+    ``is_text`` left-aligns the cells, and ``is_collapsed`` hides the table until the reader expands it.
     """
 
     title: str
@@ -64,13 +64,13 @@ class Section:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A report.
+    """The contents of an HTML report.
 
     Attributes:
-        lead: One sentence below the title.
-        facts: The name and value of each fact.
-        caveats: Shown above the charts and again above the tables.
-        headlines: Tables that open the report. The facts then follow the charts.
+        lead: A one-sentence introduction, shown below the title.
+        facts: The key facts, as (name, value) pairs.
+        caveats: Warnings shown above the charts and repeated above the tables.
+        headlines: Tables shown at the top of the report. If there are any, the facts move below the charts.
     """
 
     title: str
@@ -84,7 +84,7 @@ class Page:
 
 
 def write_page(page: Page, out: Path) -> None:
-    """Write the page as one file, including scripts and styles."""
+    """Write the page as a single HTML file with inline scripts and styles."""
     template = resources.files("services.analysis").joinpath("page.html.j2").read_text("utf-8-sig")
     environment = jinja2.Environment(autoescape=True, undefined=jinja2.StrictUndefined)
 

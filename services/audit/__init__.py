@@ -18,18 +18,18 @@ from services.audit.observations import Observations, share_columns
 from services.audit.pay import audit_pay
 from services.audit.results import Audit
 
-# The probability that any interval of an audit misses its true effect.
+# The family-wise error rate: the probability that any of an audit's confidence intervals misses the true effect.
 FAMILY_ERROR = 0.05
 
 
 def run_audit(observations: Observations, by: Sequence[str] = ()) -> Audit:
-    """Describe pay, then test the built-in attributes and the columns ``by``. Raises AuditError for a bad column."""
+    """Describe pay and test the built-in attributes plus the columns in ``by``. Raise AuditError for a bad column."""
     columns = [name for name in dict.fromkeys(["rating", *by]) if name not in (*HISTORY, "attempt")]
     observations = share_columns(observations, columns)
     pay_names = [*HISTORY, "attempt", *columns]
     dispatch_names = [*HISTORY, *(name for name in columns if name in observations.candidates)]
 
-    # Bonferroni's correction, for two-sided tests of these attributes and of personalised pay.
+    # Bonferroni correction for two-sided tests of these attributes and of personalised pay.
     tail = FAMILY_ERROR / 2 / (1 + len(pay_names) + len(dispatch_names))
     pay_findings, pay_controls, courier_pay = audit_pay(observations, pay_names, tail)
     dispatch_findings, dispatch_controls = audit_dispatch(observations, dispatch_names, tail)

@@ -12,9 +12,9 @@ from geo.units import Bools, Floats, Ints
 from services.audit.observations import ANSWERS, MAX_CATEGORIES, format_amount
 from services.audit.statistics import RIDGE, encode
 
-# The built-in attributes of a courier, which ``add_history`` derives from earlier answers.
+# The built-in courier attributes, which ``add_history`` derives from earlier answers.
 HISTORY = ("acceptance_rate", "just_declined", "decline_streak")
-# A courier's acceptance rate starts at the market average, which has the weight of this many offers.
+# A courier's acceptance rate is shrunk towards the market average, which counts as this many offers.
 PRIOR_OFFERS = 2
 JUST_DECLINED_S = 180
 DECLINED_EARLIER_S = 900
@@ -28,21 +28,21 @@ WORDING = {
     "tip_minor_units": "who are tipped",
     "group": "in group",
 }
-# Narrow levels between the quartiles locate a threshold that falls there.
+# The narrow bins between the quartiles help to locate a threshold in that range.
 QUANTILES = (0.1, 0.25, 0.35, 0.45, 0.55, 0.65, 0.75, 0.9)
-# With fewer couriers, that many levels would leave too few in each, so only quartiles are used.
+# With fewer couriers than this, the bins would be too small, so only quartiles are used.
 MIN_COURIERS_FOR_DECILES = 50
-# The least that each side of a comparison needs.
+# The minimum sample size for each side of a comparison.
 MIN_ROWS = 30
 MIN_COURIERS = 3
-# Two attributes cannot be told apart if one multiplies the variance of the other's effect by this much.
+# Two attributes count as collinear if including one inflates the variance of the other's effect by over this factor.
 MAX_VARIANCE_INFLATION = 20
 
 
 def add_history(rows: pl.DataFrame, offers: pl.DataFrame) -> pl.DataFrame:
-    """Add ``HISTORY`` and ``declined_earlier`` to rows with a ``courier_id`` and a ``make_time``, and sort by time.
+    """Add the ``HISTORY`` and ``declined_earlier`` columns by ``courier_id`` and ``make_time``, and sort by time.
 
-    Only earlier answers count, because the answer to an offer depends on its pay. The user's own columns take priority.
+    Only earlier answers count, because the answer to an offer depends on its pay. User-supplied columns are kept as is.
     """
     time = pl.coalesce("answer_time", "make_time")
     answers = offers.filter(pl.col("outcome").is_in(ANSWERS), time.is_not_null()).sort(time, "offer_id")
@@ -67,7 +67,7 @@ def add_history(rows: pl.DataFrame, offers: pl.DataFrame) -> pl.DataFrame:
         acceptance_rate=pl.col("rate").fill_null(market_rate),
         just_declined=since_s < JUST_DECLINED_S,
         decline_streak=pl.col("twice") & (since_s < STREAK_S),
-        # This control keeps a longer penalty out of the other estimates.
+        # This control variable stops a longer-lasting penalty from biasing the other estimates.
         declined_earlier=since_s.is_between(JUST_DECLINED_S, DECLINED_EARLIER_S),
     )
     return rows.hstack(derived.fill_null(value=False).drop(rows.columns, strict=False))
@@ -83,7 +83,7 @@ class Side:
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """Two sets of rows that differ in an attribute. One that is not ``is_required`` is reported only if it is found."""
+    """Two sets of rows that differ in an attribute. Unless ``is_required``, it is reported only if significant."""
 
     subject: Side
     reference: Side
@@ -91,14 +91,14 @@ class Comparison:
 
 
 class Design:
-    """The attributes of one model.
+    """The design matrix and comparisons for one model's attributes.
 
     Attributes:
-        matrix (n, k): An indicator for each level of each attribute. Unknown values are a level of their own.
-        owners (k,): The attribute of each column.
-        couriers (n,): The code of each row's courier.
-        comparisons: By attribute, the comparisons that have enough data.
-        untested: By attribute, the categories that do not, and any unknown values.
+        matrix (n, k): An indicator column for each level of each attribute. Missing values form their own level.
+        owners (k,): The attribute that each column belongs to.
+        couriers (n,): Each row's courier, encoded as an integer.
+        comparisons: The comparisons that have enough data, keyed by attribute.
+        untested: Labels for the categories with too little data and for any missing values, keyed by attribute.
     """
 
     def __init__(self, rows: pl.DataFrame, names: Sequence[str], currency: str) -> None:
@@ -133,17 +133,17 @@ class Design:
         return min(np.unique(self.couriers[side.rows]).size for side in (pair.subject, pair.reference))
 
     def build_contrast(self, name: str, pair: Comparison, gram: Floats) -> Floats:
-        """Return the weights (k,) that turn the levels' coefficients into the difference between the two sides.
+        """Return the contrast (k,) that maps the level coefficients to the difference between the two sides.
 
-        ``gram`` has the cross products (k, k) of the matrix, after removing what the model controls for. Levels are
-        weighted by the variation that remains, so that one which never meets the others cannot spoil a comparison.
+        ``gram`` (k, k) is the Gram matrix of ``matrix`` after partialling out the controls. Levels are weighted by
+        their residual variation, so that a level with no overlap with the others cannot distort the comparison.
         """
         variation = (gram.diagonal() + RIDGE) * (self.owners == name)
         subject, reference = (variation * (side.rows @ self.matrix > 0) for side in (pair.subject, pair.reference))
         return np.asarray(subject / subject.sum() - reference / reference.sum())
 
     def find_twin(self, name: str, pair: Comparison, gram: Floats) -> str | None:
-        """Return what a comparison cannot be told apart from, if anything."""
+        """Return the attribute or variables that a comparison is confounded with, or None."""
         contrast = self.build_contrast(name, pair, gram)
 
         def compute_variance(*names: str) -> float:
@@ -162,7 +162,7 @@ class Design:
 
 
 def _split_categories(column: pl.Series, currency: str) -> tuple[Ints, list[Comparison]]:
-    """Compare each category with a reference: the first one in sort order that is not much rarer than the largest."""
+    """Compare each category with a reference: the first in sort order that is not much rarer than the most common."""
     levels = column.rank("dense").fill_null(0).to_numpy().astype(np.int64)
     values = column.drop_nulls().unique().sort()
     sides = [Side(_label(column.name, value, currency), levels == level) for level, value in enumerate(values, 1)]
@@ -175,10 +175,10 @@ def _split_categories(column: pl.Series, currency: str) -> tuple[Ints, list[Comp
 
 
 def _split_numbers(column: pl.Series, currency: str, couriers: int) -> tuple[Ints, list[Comparison]]:
-    """Compare the outer quartiles. Those can miss a rule for an outer decile or the middle, so compare these too."""
+    """Compare the top and bottom quartiles. Given enough couriers, also test the outer deciles and the middle band."""
     values = column.cast(pl.Float64).to_numpy()
     known = values[~np.isnan(values)]
-    # Even if most values are tied at the maximum, some must be above each edge.
+    # Ensure that some values are above every bin edge, even if most are tied at the maximum.
     edges = np.minimum(np.quantile(known, QUANTILES, method="lower"), np.unique(known)[-2])
     edge_at = dict(zip(QUANTILES, edges, strict=True))
 

@@ -1,4 +1,4 @@
-"""Describe what completed trips paid. The description has no verdict, and shows whatever the columns allow."""
+"""Descriptive pay statistics for completed trips. They carry no verdict and use whichever columns are available."""
 
 from __future__ import annotations
 
@@ -49,15 +49,15 @@ FIGURES = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Description:
-    """What completed trips paid. Amounts are in minor units, shares are from 0 to 1, and unknown figures are None.
+    """Pay statistics for completed trips. Amounts are in minor units, shares are 0 to 1, and unknown figures are None.
 
     Attributes:
         currency: An ISO 4217 code, or empty if it is unknown.
-        overall: The ``FIGURES`` of all trips.
-        by_length: The same for each fifth of the trips by distance, with its ``min_km`` and ``max_km``.
-        trend: The same for each ``period``, with its ``start`` and a ``pay_index`` for similar trips (first = 100).
-        excluded: The number of completed trips that are left out, by reason.
-        warnings: Signs that the data use a wrong unit.
+        overall: The ``FIGURES`` across all trips.
+        by_length: The same for each distance quintile, plus its ``min_km`` and ``max_km``.
+        trend: The same for each ``period``, plus its ``start`` and a ``pay_index`` for similar trips (first = 100).
+        excluded: The number of excluded trips, by reason.
+        warnings: Signs that the data may be in the wrong unit.
     """
 
     currency: str
@@ -69,7 +69,7 @@ class Description:
     warnings: Sequence[str]
 
     def format_figure(self, figures: Figures, key: str) -> str:
-        """Format one figure with its currency or as a percentage."""
+        """Format a figure for display, as an amount of money, a percentage or a plain number."""
         value = figures[key]
         if value is None:
             return "–"
@@ -132,7 +132,7 @@ def _compute_trend(trips: pl.DataFrame) -> tuple[str, Sequence[Figures]]:
 
 
 def _compute_pay_index(trips: pl.DataFrame) -> dict[str, float]:
-    """Return the pay for trips of the same distance, duration and time of day, by the start of each period.
+    """Return a pay index that controls for distance, duration and time of day, keyed by period start.
 
     This is a time-dummy hedonic index. Source: Triplett, "Handbook on Hedonic Indexes" (OECD, 2006), chapter 3.
     """
@@ -159,7 +159,7 @@ def _check_speeds(overall: Figures, trend: Sequence[Figures]) -> list[str]:
     if speed is not None and not MIN_SPEED_KMH <= speed <= MAX_SPEED_KMH:
         warnings.append(f"The median speed is {speed:.3g} km/h. Check the units of distance and duration.")
 
-    # Look two periods back, because a change in the middle of one shows as two smaller steps.
+    # Look back two periods, because a change in mid-period appears as two smaller steps.
     jumps = []
     recent: list[Figures] = []
     for row in (row for row in trend if row["speed_kmh"]):

@@ -30,9 +30,9 @@ RIDGE = 0.04
 NEGLIGIBLE_S = 10
 NEGLIGIBLE_LOG_ODDS = 0.5
 TARGET_S = 60
-# The number of offers for which both sides of a comparison must have competed.
+# The minimum number of offers for which the two sides of a comparison must have competed.
 MIN_CONTESTS = 30
-# A side that wins fewer contests may be blocked outright, which has no equivalent in seconds.
+# A side with fewer wins than this may be blocked outright, an effect that cannot be expressed in seconds.
 MIN_WINS = 10
 MIN_BLOCKED_PERCENT = 25
 NO_RIVALS = "no other eligible courier on record"
@@ -41,7 +41,7 @@ NO_RIVALS = "no other eligible courier on record"
 def audit_dispatch(
     observations: Observations, names: Sequence[str], tail: float
 ) -> tuple[dict[str, Finding], list[str]]:
-    """Test who gets offers against each attribute. Return the findings and the controls."""
+    """Test whether each attribute affects who gets an offer, and return the findings and the controls."""
     tests = {f"offers:{name}": name for name in names}
     if not observations.has_all_offers:
         return dict.fromkeys(tests, report_missing(NO_DECLINES)), []
@@ -120,7 +120,7 @@ class _DispatchModel:
             f" {'closer to' if estimate.effect > 0 else 'further from'} the pickup than {pair.reference.label}"
             f" ({size.low:.0f} to {size.high:.0f} s). When competing with them, they got {counts}."
         )
-        # Hidden delays, such as a river, correlate with declines and idle time. So the less that pickup time explains,
-        # the wider the margin.
+        # Unobserved delays, such as a river crossing, correlate with declines and idle time, so widen the margin when
+        # pickup time is a weak predictor.
         negligible_s = max(NEGLIGIBLE_S, NEGLIGIBLE_LOG_ODDS / float(one_second @ model.coefficients))
         return judge(estimate, sentence, "s of pickup time", negligible_s, TARGET_S)

@@ -85,7 +85,7 @@ class LogObserver:
         self._pending = deque[events_pb.Event]()
 
     def add(self, event: events_pb.Event) -> None:
-        """Add the next event. Raises DamagedLog."""
+        """Add the next event, raising DamagedLog if the log cannot be replayed."""
         if event.HasField("round_settled"):
             self._advance(event.round_settled.state_sequence)
         elif len(self._pending) > 2 * BATCH_SIZE:
@@ -93,7 +93,7 @@ class LogObserver:
         self._pending.append(event)
 
     def finish(self) -> Observations:
-        """Return the observations. Raises DamagedLog."""
+        """Apply the pending events and return the observations, raising DamagedLog if they cannot be replayed."""
         self._advance(self._market.sequence + len(self._pending))
         for row in self._open_offers.values():
             self._offers.add(row)
@@ -111,7 +111,7 @@ class LogObserver:
         )
 
     def _advance(self, sequence: int) -> None:
-        """Observe the pending round, which was opened on the current state, and apply events up to a sequence."""
+        """Observe the pending round, which was opened on the current state, then apply events up to ``sequence``."""
         exclusions = self._observe_round()
         while self._pending and self._pending[0].sequence <= sequence:
             event = self._pending.popleft()
@@ -150,7 +150,7 @@ class LogObserver:
         return event.HasField("offer_made") and self._is_in_window(event)
 
     def _observe_round(self) -> dict[str, str | None]:
-        """Record the candidates of the pending round. Return the reason to exclude each of its offers, if any."""
+        """Record the pending round's candidates, and return each offer's exclusion reason (or None) by offer ID."""
         market = self._market
         settled = next((event for event in self._pending if event.HasField("round_settled")), None)
         if settled is None or settled.round_settled.state_sequence != market.sequence:
@@ -178,7 +178,7 @@ class LogObserver:
         if prepared.digest != body.eligible_digest:
             return {}
 
-        # A courier whom the round needed for another job did not lose this one.
+        # A courier who was given another job in this round does not count as having lost this one.
         recipients = [queries.numbers_by_id(market)[offer.courier_id] for offer in offers]
         is_spare = ~np.isin(round_.numbers, [*body.assigned_numbers, *body.planned_numbers, *recipients])
         candidates = prepared.candidates
@@ -208,7 +208,7 @@ def observe_log_file(
     report: ProgressCallback = ignore_progress,
     groups: Mapping[str, str] | None = None,
 ) -> Observations:
-    """Observe a log file. ``groups`` has each simulated courier's group. Raises LogFileError and DamagedLog."""
+    """Extract observations from a log file, or raise LogFileError or DamagedLog. ``groups`` is keyed by courier ID."""
     length = sum(1 for _ in read_log(path))
     market = Market.new(Roads(roads))
     observer = LogObserver(market, window)
@@ -256,7 +256,7 @@ def _describe_candidates(market: Market, round_: Round, edges: Candidates) -> It
 
 
 def _find_exclusion(offer: offer_pb.Offer) -> str | None:
-    """Return why no test covers an offer, or None."""
+    """Return the reason to exclude an offer from all tests, or None."""
     if offer.assigned:
         return "hourly pay"
     if offer.reservation_offer_id:

@@ -60,7 +60,7 @@ CANDIDATES = pl.Schema(
         "income_gap": pl.Float64(),
     }
 )
-# The outcomes that count towards an acceptance rate, and those over which the courier had no control.
+# Only ANSWERS count towards an acceptance rate. The other outcomes are outside the courier's control.
 DECLINES = ("declined", "timed_out")
 ANSWERS = ("accepted", *DECLINES)
 OUTCOMES = (*ANSWERS, "withdrawn", "taken", "open", "cancelled")
@@ -81,17 +81,17 @@ TIP = pl.col("tip_minor_units")
 
 
 class AuditError(ValueError):
-    """A table or column cannot be audited. The message names it, and says what to do."""
+    """A table or column cannot be audited. The message identifies it and suggests a fix."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Observations:
-    """What a platform was seen to do. Unknown values are null.
+    """A platform's observed trips, offers and candidates. Unknown values are null.
 
     Attributes:
         trips: One row per completed trip, with the columns of ``TRIPS``.
         offers: One row per offer, with the columns of ``OFFERS`` and any extra attributes.
-        candidates: One row per offer and eligible courier, including its recipient, with the columns of ``CANDIDATES``.
+        candidates: One row per offer and eligible courier (the recipient included), with the columns of ``CANDIDATES``.
         has_all_offers: False if declined offers may be missing, as in a list of completed trips.
         is_simulated: Whether the data are known to come from a replay or a demo.
         currency: An ISO 4217 code, or empty if it is unknown.
@@ -108,20 +108,20 @@ class Observations:
     notes: Sequence[str] = ()
 
     def write_tables(self, folder: Path) -> None:
-        """Write the offers and candidates as Parquet files, which the audit can read again."""
+        """Write the offers and candidates as Parquet files that the audit can read back."""
         self.offers.write_parquet(folder / "audit-offers.parquet")
         self.candidates.write_parquet(folder / "audit-candidates.parquet")
 
 
 def observe_trips(trips: pl.DataFrame, currency: str, time_zone: str, notes: Sequence[str]) -> Observations:
-    """Return the observations of a source that has only completed trips, with the columns of ``TRIPS``."""
+    """Build observations from a source that lists only completed trips. ``trips`` has the columns of ``TRIPS``."""
     trips = trips.cast(TRIPS)
     offers = pl.concat([OFFERS.to_frame(), trips], how="diagonal")
     return Observations(trips=trips, offers=offers, currency=currency, time_zone=time_zone or "UTC", notes=notes)
 
 
 def share_columns(observations: Observations, names: Iterable[str]) -> Observations:
-    """Copy each attribute into the table that is missing it, if possible. Raises AuditError if one cannot be tested."""
+    """Copy attributes between the offer and candidate tables where possible, or raise AuditError if any is invalid."""
     # A tip belongs to the job, even if it was recorded only for the accepted offer.
     offers = observations.offers.with_columns(TIP.max().over(pl.coalesce("job_id", "offer_id")))
     candidates = observations.candidates
@@ -151,7 +151,7 @@ def _check_attribute(name: str, columns: Sequence[pl.Series]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """The offers that a test uses, and the number that it has excluded for each reason."""
+    """The offers that a test uses, with a count of excluded offers by reason."""
 
     offers: pl.DataFrame
     excluded: Mapping[str, int] = field(default_factory=dict)
@@ -163,23 +163,23 @@ class Sample:
         return Sample(kept, _add_counts(self.excluded, {reason: count}))
 
     def exclude_marked(self, column: str) -> Sample:
-        """Return the sample without the offers that have a reason in this column."""
+        """Return the sample without the offers that have an exclusion reason in ``column``."""
         counts = dict(self.offers[column].drop_nulls().value_counts().sort(column).iter_rows())
         return Sample(self.offers.filter(pl.col(column).is_null()), _add_counts(self.excluded, counts))
 
     def exclude_unknown(self, *columns: str) -> Sample:
-        """Return the sample without the offers that have no value in one of these columns."""
+        """Return the sample without the offers that are null in any of ``columns``."""
         sample = self
         for column in columns:
             sample = sample.exclude(f"no {column}", pl.col(column).is_null())
         return sample
 
     def find_shortfall(self) -> str:
-        """Return what the sample needs in order to be large enough, or an empty string."""
+        """Describe the data that the sample is missing, or return an empty string if it is sufficient."""
         if len(self.offers) < MIN_OFFERS:
             return f"{MIN_OFFERS} comparable offers, but has {len(self.offers)}"
 
-        if self.offers["make_time"].dt.time().n_unique() <= 2:  # midnight, in summer and in winter
+        if self.offers["make_time"].dt.time().n_unique() <= 2:  # dates only: midnight in summer or winter time
             return "the time of day of each offer: without it, a night rate looks like unequal treatment"
 
         couriers = self.offers["courier_id"].n_unique()
@@ -191,7 +191,7 @@ def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str
 
 
 def format_counts(counts: Mapping[str, int]) -> str:
-    """Format exclusions, such as "no pay (3), hourly pay (20)"."""
+    """Format exclusion counts, for example as "no pay (3), hourly pay (20)"."""
     return ", ".join(f"{reason} ({count:,})" for reason, count in counts.items())
 
 

@@ -16,7 +16,7 @@ from services.audit.statistics import Controls, Estimate, Regression, build_indi
 
 NEGLIGIBLE_PERCENT = 1
 TARGET_PERCENT = 5
-# Pay is capped at this percentage of the typical pay, so that one typing error cannot hide an effect.
+# Pay is capped at this percentage of the typical pay, so that a single typo cannot mask an effect.
 MAX_PERCENT = 300
 CONTROLS = {
     "trip_distance_metres": "distance",
@@ -32,7 +32,7 @@ CONTROLS = {
     "policy_version": "policy version",
     "client_id": "frequent clients",
 }
-# Offers that differ in a label may legitimately follow different pay formulas. So may those with unknown inputs.
+# Offers may legitimately follow different pay formulas if their labels differ or some inputs are unknown.
 TARIFF = pl.struct(
     "policy_version",
     "tariff",
@@ -45,7 +45,7 @@ MIN_COURIER_OFFERS = 5
 # The running time is cubic in these two numbers.
 MAX_TARIFFS = 100
 MAX_COURIERS = 2_000
-# The size of the grid that separates cities, in degrees.
+# The cell size, in degrees, of the grid that separates cities.
 REGION_DEGREES = 0.25
 # Periods, areas and clients get their own effect, at about this granularity and up to MAX_CELLS of each.
 OFFERS_PER_CELL = 40
@@ -57,7 +57,7 @@ KNOTS = (0.1, 0.25, 0.5, 0.8)
 def audit_pay(
     observations: Observations, names: Sequence[str], tail: float
 ) -> tuple[dict[str, Finding], list[str], list[float]]:
-    """Test pay against the courier and each attribute. Return the findings, the controls and ``Audit.courier_pay``."""
+    """Test whether pay varies by courier or attribute, and return the findings, controls and ``Audit.courier_pay``."""
     tests = [f"pay:{name}" for name in ("courier", *names)]
     offers = observations.offers
     is_pay_hidden = offers.filter(pl.col("outcome").is_in(DECLINES)).select((PAY.fill_null(0) < 1).mean() > 0.5).item()
@@ -121,7 +121,7 @@ class _PayModel:
         self.gram = self._regression.gram
 
     def test_all(self, tail: float) -> tuple[list[Finding], list[float]]:
-        """Return the findings for the courier and for each attribute, and the sorted effects of the couriers."""
+        """Return the findings for personalised pay and for each attribute, and the sorted per-courier effects."""
         findings = [judge_attribute(self, name, tail) for name in self.design.comparisons]
         spread, effects = estimate_spread(self._percent, self._couriers, self._controls, tail)
         if spread is None:
@@ -135,7 +135,7 @@ class _PayModel:
         return [judge(spread, sentence, "%", NEGLIGIBLE_PERCENT, TARGET_PERCENT), *findings], sorted(effects.tolist())
 
     def compare(self, name: str, pair: Comparison, tail: float) -> Finding:
-        """Estimate the difference, as a percentage of what the reference would be offered for the same trips."""
+        """Estimate the pay gap as a percentage of what the reference group would be offered for the same trips."""
         contrast = self.design.build_contrast(name, pair, self.gram)
         points = self._regression.estimate_sum(contrast, self.design.count_couriers(pair), tail)
         rows = pair.subject.rows
@@ -159,7 +159,7 @@ class _PayModel:
         return finding
 
     def _find_reverse_cause(self, name: str, rows: Bools, effect: float) -> str:
-        """Return what is needed to rule out that the pay caused the attribute, or an empty string."""
+        """Describe the data needed to rule out reverse causation, or return an empty string if none is needed."""
         if name == "tip_minor_units" and effect > 0 and not self._offers["fare_minor_units"].sum():
             return "the fares: better-paid trips have higher tips, as they would if clients tip a share of the fare"
 
@@ -172,10 +172,10 @@ class _PayModel:
 
 
 def _model_tariffs(offers: pl.DataFrame) -> tuple[Floats, Controls]:
-    """Return the typical pay for each offer's trip, and the controls that may explain its pay relative to that.
+    """Return the typical pay for each offer's trip, and the controls that may explain deviations from it.
 
-    Tariffs are sums, whereas noise and personal rates are usually percentages. Dividing both the pay and the tariff
-    terms by the typical pay fits both in one linear model.
+    Tariffs are additive, whereas noise and personal rates are usually multiplicative. Dividing the pay and the tariff
+    terms by the typical pay lets one linear model fit both.
     """
     tariffs = encode(offers, TARIFF)
     pay = offers["pay_minor_units"].to_numpy()

@@ -62,7 +62,7 @@ def label_audits(audits: Mapping[tuple[str, int], Audit]) -> dict[str, Audit]:
 
 
 def print_audit(name: str, audit: Audit) -> None:
-    """Print the description of pay, followed by the findings."""
+    """Print the pay statistics, followed by the findings."""
     print(f"Audit of {name}: {_describe_input(audit)}\n")
     print_table(Table(show_header=False, box=None), audit.description.list_facts())
     for section in build_audit_sections(audit):
@@ -79,7 +79,7 @@ def print_audit(name: str, audit: Audit) -> None:
 
 
 def build_audit_page(name: str, audit: Audit) -> Page:
-    """Return the one-page report of `gig audit`."""
+    """Build the one-page report for `gig audit`."""
     found = {test: finding for test, finding in audit.findings.items() if finding.verdict is Verdict.FOUND}
     headlines = [f"Found: {get_title(test).lower()}. {finding.summary}" for test, finding in found.items()]
     notes = Section("Input", "", ("notes",), [Row((note,)) for note in audit.notes], is_text=True)
@@ -107,7 +107,7 @@ def _describe_input(audit: Audit) -> str:
 
 
 def build_audit_sections(audit: Audit, suffix: str = "") -> list[Section]:
-    """Return the tables of the description and the findings. ``suffix`` is appended to their titles."""
+    """Build the tables of pay statistics and findings, appending ``suffix`` to their titles."""
     description = audit.description
     sections = []
     for title, text, rows, columns in _list_breakdowns(description):
@@ -128,7 +128,7 @@ def build_audit_sections(audit: Audit, suffix: str = "") -> list[Section]:
 
 
 def _list_breakdowns(description: Description) -> list[tuple[str, str, dict[str, Figures], dict[str, str]]]:
-    """Return the title, note, labelled rows and known columns of each breakdown that the data allow."""
+    """Return the title, note, labelled rows and non-empty columns of each available breakdown."""
     lengths = {f"{row['min_km']:.1f}–{row['max_km']:.1f} km": row for row in description.by_length}
     periods = {row["start"]: row for row in description.trend}
 
@@ -186,7 +186,7 @@ def _draw_description(description: Description) -> list[CaptionedChart]:
 
 
 def draw_audits(audits: Mapping[str, Audit]) -> list[CaptionedChart]:
-    """Draw the estimates of labelled audits and the distribution of pay across couriers, if there are any."""
+    """Chart the audits' estimates and the distribution of pay across couriers, omitting empty charts."""
     intervals = make_subplots(1, 2, horizontal_spacing=0.24)
     couriers = go.Figure()
     for index, (label, audit) in enumerate(audits.items()):

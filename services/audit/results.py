@@ -31,11 +31,11 @@ class Finding:
     Attributes:
         verdict: "found", "not found" or "too little data".
         summary: The effect, its bounds or the missing data, in words.
-        effect: A difference in pay in percent, or a head start in seconds of pickup time. It is positive if the higher
-            value, or the category that the summary starts with, is better off. None if there is no estimate.
-        low, high: Its confidence interval. All intervals of an audit hold together with 95 % confidence.
+        effect: A pay difference in percent, or a head start in seconds of pickup time. Positive if the higher value,
+            or the first category in the summary, is better off. None if there is no estimate.
+        low, high: The effect's confidence interval. An audit's intervals have a simultaneous confidence level of 95 %.
         offers: The number of offers used.
-        excluded: The number of other offers, by the reason for excluding them.
+        excluded: The number of excluded offers, by reason.
     """
 
     verdict: Verdict
@@ -54,9 +54,9 @@ def get_title(test: str) -> str:
 
 
 def judge(estimate: Estimate, sentence: str, unit: str, negligible: float, target: float) -> Finding:
-    """Return the finding for an estimate, which ``sentence`` describes.
+    """Turn an estimate into a finding, using ``sentence`` as the summary if an effect is found.
 
-    An effect is found if the whole interval is beyond ``negligible``, and not found if it is within ``target``.
+    The verdict is "found" if the whole interval is beyond ``negligible``, or "not found" if it is within ``target``.
     """
     if max(estimate.low, -estimate.high) > negligible:
         return Finding(Verdict.FOUND, sentence, *estimate)
@@ -70,12 +70,12 @@ def judge(estimate: Estimate, sentence: str, unit: str, negligible: float, targe
 
 
 def report_missing(missing: str) -> Finding:
-    """Return the finding of a test that cannot run. ``missing`` completes the sentence "The test needs …"."""
+    """Return the finding for a test that cannot run. ``missing`` completes the sentence "The test needs …"."""
     return Finding(Verdict.TOO_LITTLE_DATA, f"Needs {missing}.")
 
 
 def count_offers(finding: Finding, sample: Sample) -> Finding:
-    """Return the finding with the numbers of used and excluded offers."""
+    """Return a copy of the finding with the sample's counts of used and excluded offers."""
     return replace(finding, offers=len(sample.offers), excluded=sample.excluded)
 
 
@@ -86,14 +86,14 @@ class Model(Protocol):
     gram: Floats
 
     def compare(self, name: str, pair: Comparison, tail: float) -> Finding:
-        """Test one comparison of an attribute. ``tail`` is the error probability at each end of the interval."""
+        """Test one comparison for an attribute. ``tail`` is the error probability in each tail."""
         ...
 
 
 def judge_attribute(model: Model, name: str, tail: float) -> Finding:
     """Return the clearest difference within an attribute or, if there is none, the least conclusive comparison.
 
-    The attribute's comparisons share its error probability ``tail``.
+    The error probability ``tail`` is split evenly between the attribute's comparisons.
     """
     design = model.design
     pairs = design.comparisons[name]
@@ -131,13 +131,13 @@ def _get_bounds(finding: Finding) -> list[float]:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Audit:
-    """The results of an audit. ``print`` shows the description of pay and one line per test.
+    """The results of an audit. Printing it shows the pay statistics and one line per test.
 
     Attributes:
-        description: What completed trips paid. It has no verdict.
-        findings: The ``Finding`` of each test, by "pay:ATTRIBUTE" or "offers:ATTRIBUTE".
-        courier_pay: Each courier's pay for similar trips, in percent above the average, ascending.
-        controls: The columns that each model controlled for, by "pay" or "offers". Empty if it could not be fitted.
+        description: Pay statistics for completed trips, which carry no verdict.
+        findings: Each test's ``Finding``, keyed by "pay:ATTRIBUTE" or "offers:ATTRIBUTE".
+        courier_pay: Each courier's pay for similar trips, in percent above the average, in ascending order.
+        controls: Each model's control variables, keyed by "pay" or "offers". Empty for a model that was not fitted.
         notes: The rows and columns of the input that were skipped, and the assumptions made when reading it.
         offers, couriers: The size of the input, before exclusions.
         start, end: The times of the first and last offer, or None if they are unknown.

@@ -1,7 +1,7 @@
 """The audit's estimators: linear regression, a variance component, a conditional logit and a Poisson ratio.
 
-Intervals are two-sided, with the error probability ``tail`` at each end. Labels are integer codes from 0, as ``encode``
-returns them.
+Intervals are two-sided, with error probability ``tail`` in each tail. Labels are zero-based integer codes, as returned
+by ``encode``.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from geo.units import Bools, Floats, Ints
 
 # Directions with less than this share of the variance count as collinear.
 RANK_TOLERANCE = 1e-10
-# Added to the diagonal of a matrix of cross products, so that collinear columns share their effect.
+# Added to the diagonal of a Gram matrix, so that collinear columns share their effect.
 RIDGE = 1e-6
 MAX_NEWTON_STEPS = 100
 
@@ -30,7 +30,7 @@ class Estimate(NamedTuple):
     high: float
 
     def to_magnitude(self) -> Estimate:
-        """Return the estimate with a positive effect, for a sentence that states the direction in words."""
+        """Return the estimate with its sign removed, for a sentence that states the direction in words."""
         return self if self.effect >= 0 else Estimate(-self.effect, -self.high, -self.low)
 
 
@@ -40,7 +40,7 @@ def encode(table: pl.DataFrame, *keys: str | pl.Expr) -> Ints:
 
 
 def build_indicators(codes: Ints, values: Floats | None = None) -> scipy.sparse.csr_array:
-    """Return a matrix (n, labels) that has each row's value, or 1, in the column of its label."""
+    """Return a one-hot matrix of shape (n, labels), with each row scaled by ``values`` if given."""
     entries = np.ones(codes.size) if values is None else values
     return scipy.sparse.csr_array((entries, (np.arange(codes.size), codes)))
 
@@ -54,7 +54,7 @@ def _build_t_interval(effect: float, variance: float, clusters: int, tail: float
 
 
 class Controls:
-    """Control variables, which are removed by least squares (the Frisch-Waugh-Lovell theorem).
+    """Control variables, which are partialled out by least squares (the Frisch-Waugh-Lovell theorem).
 
     Args:
         blocks: Matrices with n rows each. Their columns may be collinear.
@@ -67,17 +67,17 @@ class Controls:
         variances, axes = np.linalg.eigh(gram / np.outer(norms, norms))
         is_kept = variances > RANK_TOLERANCE * variances[-1]
 
-        # The product of the matrix and this is an orthonormal basis, which would be too large to store.
+        # Multiplying the matrix by this gives an orthonormal basis, which would be too large to store.
         self._to_basis = axes[:, is_kept] / np.sqrt(variances[is_kept]) / norms[:, None]
         self.rank = int(is_kept.sum())
 
     def remove_from(self, values: Floats) -> Floats:
-        """Return the residuals of variables, shape (n,) or (n, k)."""
+        """Return the residuals from regressing ``values``, shape (n,) or (n, k), on the controls."""
         coefficients = self._to_basis @ (self._to_basis.T @ (self._matrix.T @ values))
         return np.asarray(values - self._matrix @ coefficients)
 
     def compute_residual_gram(self, columns: scipy.sparse.csr_array) -> Floats:
-        """Return the cross products (k, k) of the residuals of some columns (n, k)."""
+        """Return the Gram matrix (k, k) of ``columns`` (n, k) after partialling out the controls."""
         explained = (columns.T @ self._matrix) @ self._to_basis
         return np.asarray((columns.T @ columns).toarray() - explained @ explained.T)
 
@@ -85,12 +85,12 @@ class Controls:
 class Regression:
     """A least-squares fit of an outcome (n,) on possibly collinear regressors (n, k), with cluster-robust intervals.
 
-    The variance leaves out one cluster at a time, because an effect may rest on a few of them. Source: MacKinnon,
+    The variance is a leave-one-cluster-out jackknife, because a few clusters may drive an effect. Source: MacKinnon,
     Nielsen and Webb, "Fast and Reliable Jackknife and Bootstrap Methods for Cluster-Robust Inference" (2023).
 
     Attributes:
-        gram (k, k): The cross products of the regressors, after removing the controls.
-        residuals (n,): What neither the regressors nor the controls explain.
+        gram (k, k): The regressors' Gram matrix, after partialling out the controls.
+        residuals (n,): The part of the outcome that neither the regressors nor the controls explain.
     """
 
     def __init__(self, outcome: Floats, regressors: Floats, controls: Controls, clusters: Ints) -> None:
@@ -106,7 +106,7 @@ class Regression:
         self._shifts = np.array(shifts) * np.sqrt(y.size / max(y.size - controls.rank, 1))
 
     def estimate_sum(self, weights: Floats, clusters: int, tail: float) -> Estimate:
-        """Return a sum of the slopes with these weights (k,). ``clusters`` is the number that it rests on."""
+        """Estimate the sum of the slopes weighted by ``weights`` (k,), with ``clusters`` - 1 degrees of freedom."""
         shifts = self._shifts @ weights
         return _build_t_interval(float(weights @ self._slopes), float(shifts @ shifts), clusters, tail)
 
@@ -114,7 +114,7 @@ class Regression:
 def estimate_spread(outcome: Floats, groups: Ints, controls: Controls, tail: float) -> tuple[Estimate | None, Floats]:
     """Return the standard deviation of the group effects, net of sampling noise, and each group's effect.
 
-    Both arrays have shape (n,). There is no estimate if the controls determine the groups. The interval inverts the F
+    Both inputs have shape (n,). The estimate is None if the controls determine the groups. The interval inverts the F
     test of the group effects. Source: Wald, "A Note on Regression Analysis", Annals of Mathematical Statistics (1947).
     """
     y = controls.remove_from(outcome)
@@ -153,8 +153,8 @@ class ChoiceModel:
 
     Attributes:
         coefficients (k,): The weight of each feature.
-        covariance (k, k): Their model-based covariance.
-        influence (clusters, k): Each cluster's contribution to their error.
+        covariance (k, k): The coefficients' model-based covariance.
+        influence (clusters, k): Each cluster's contribution to the estimation error.
     """
 
     coefficients: Floats
@@ -162,17 +162,17 @@ class ChoiceModel:
     influence: Floats
 
     def is_predictive(self, weights: Floats, tail: float) -> bool:
-        """Return whether a weighted sum of the coefficients is significantly positive, by the model-based variance."""
+        """Return whether a weighted sum of coefficients is significantly positive, using the model-based variance."""
         return bool(
             weights @ self.coefficients > scipy.stats.norm.isf(tail) * np.sqrt(weights @ self.covariance @ weights)
         )
 
     def estimate_sum(self, weights: Floats, clusters: int, tail: float) -> Estimate:
-        """Return a sum of the coefficients with these weights (k,). ``clusters`` is the number that it rests on."""
+        """Estimate the sum of coefficients weighted by ``weights`` (k,), with ``clusters`` - 1 degrees of freedom."""
         return self._build_interval(float(weights @ self.coefficients), weights, clusters, tail)
 
     def estimate_ratio(self, numerator: Floats, denominator: Floats, clusters: int, tail: float) -> Estimate:
-        """Return the ratio of two weighted sums, by the delta method."""
+        """Estimate the ratio of two weighted sums of coefficients, using the delta method."""
         divisor = denominator @ self.coefficients
         ratio = float(numerator @ self.coefficients / divisor)
         return self._build_interval(ratio, (numerator - ratio * denominator) / divisor, clusters, tail)
@@ -200,7 +200,7 @@ def fit_choices(features: Floats, is_chosen: Bools, sets: Ints, clusters: Ints, 
         features (n, k): The features of each alternative.
         is_chosen (n,): True for exactly one alternative in each set.
         sets (n,): The choice set of each alternative, ascending.
-        clusters (n,): Labels of alternatives whose errors may be correlated.
+        clusters (n,): The cluster of each alternative. Errors may be correlated within a cluster.
         ridge: The L2 penalty, which keeps the coefficients finite if the choices are deterministic.
     """
     members = build_indicators(sets).T

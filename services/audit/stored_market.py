@@ -1,4 +1,4 @@
-"""Observe a market in its database, and store the audit's result there for the server to export."""
+"""Read a market's observations from its database, and store the audit result there for the server to export."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ PERIOD_US = 7 * DAY_US
 async def observe_recent_offers(
     log: LogReader, length: int, roads: RoadTimes | None, report: ProgressCallback
 ) -> Observations:
-    """Observe the seven days up to the last of ``length`` events, starting from a snapshot. Raises DamagedLog."""
+    """Observe the seven days up to event ``length``, starting from a snapshot. Raises DamagedLog if replay fails."""
     end_us = timestamp_us((await log.event(length)).time)
     window = Window(end_us - PERIOD_US, end_us)
 
@@ -40,7 +40,7 @@ async def observe_recent_offers(
 
 
 async def store_audit(log: LogReader, audit: Audit) -> None:
-    """Replace the market's stored result of the built-in tests. It contains no personal data."""
+    """Save the built-in tests' results, replacing the market's previous ones. They contain no personal data."""
     summary = transparency_pb.AuditSummary()
     summary.create_time.GetCurrentTime()
     for name in (test.name for test in AUDIT_TESTS):

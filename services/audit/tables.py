@@ -27,7 +27,7 @@ from services.audit.observations import (
 )
 from services.backoffice.spreadsheets.local_times import parse_time
 
-# Columns in major units, such as 12.50, and in the units that the user states.
+# Input columns in major units, such as 12.50. Distance and duration are in the units that the user specifies.
 AMOUNTS = ("pay", "fare", "tip", "pay_with_tip", "commission")
 OFFER_INPUTS = {**OFFERS, **dict.fromkeys((*AMOUNTS, "distance", "duration"), pl.Float64())}
 METRES = {"m": 1, "km": 1000, "mi": 1609.344}
@@ -39,7 +39,7 @@ BLANKS = ["", "-", "NaN", "nan", "NA", "N/A", "n/a", "NULL", "null"]
 
 
 class Units(BaseModel):
-    """The units of a table. Times that specify no offset are in ``time_zone``."""
+    """The units used in a table. Times without a UTC offset are interpreted in ``time_zone``."""
 
     model_config = ConfigDict(extra="forbid", frozen=True)
 
@@ -51,7 +51,7 @@ class Units(BaseModel):
 
 
 def has_pay(columns: Collection[str]) -> bool:
-    """Return whether the pay follows from these columns."""
+    """Return whether pay can be derived from these columns."""
     has_fare = "fare" in columns or "fare_minor_units" in columns
     return bool({"pay", "pay_minor_units", "pay_with_tip"} & {*columns}) or (has_fare and "commission" in columns)
 
@@ -59,7 +59,7 @@ def has_pay(columns: Collection[str]) -> bool:
 def observe_tables(
     offer_table: pl.DataFrame, candidate_table: pl.DataFrame | None, units: Units, by: Collection[str]
 ) -> Observations:
-    """Parse the tables, keeping the extra columns ``by``. Raises AuditError if a whole column is missing or invalid."""
+    """Parse the tables, keeping the extra columns in ``by``. Raises AuditError if a column is missing or invalid."""
     if not has_pay(offer_table.columns):
         raise AuditError(
             f'no column is named "pay"; found: {", ".join(offer_table.columns)}. Map your column names and units in a'
@@ -123,7 +123,7 @@ def _parse_offers(parser: _Parser, by: Collection[str]) -> pl.DataFrame:
 
 
 def _fill_tips(offers: pl.DataFrame) -> pl.DataFrame:
-    """Tell a tip of zero from an unknown one. Some tables leave zero blank, and some write zero for declined offers."""
+    """Distinguish zero tips from unknown ones. Some tables leave zeros blank; others record 0 for declined offers."""
     offers = offers.with_columns(pl.when(TIP.min() > 0).then(TIP.fill_null(0)).otherwise(TIP))
     is_accepted = pl.col("outcome").fill_null("accepted") == "accepted"
     return offers.with_columns(pl.when(is_accepted | (TIP.filter(~is_accepted).sum() > 0)).then(TIP))
@@ -157,7 +157,7 @@ class _Parser:
         self._label = label
 
     def parse_columns(self, schema: Mapping[str, pl.DataType], by: Collection[str]) -> None:
-        """Replace the table by one with all columns of the schema, and those of ``by`` that it has."""
+        """Convert the table to the schema, filling absent columns with nulls and keeping the extra ones in ``by``."""
         extras = [name for name in self.table.columns if name not in schema]
         if unused := [name for name in extras if name not in by]:
             self.notes.append(f"Columns of {self._label} that were not used: {', '.join(unused)}.")
@@ -166,7 +166,7 @@ class _Parser:
         self.table = pl.DataFrame([*columns, *(self._parse_extra(name) for name in extras if name in by)])
 
     def skip(self, column: str, condition: pl.Expr | pl.Series, rule: str) -> None:
-        """Skip the rows that meet a condition. If most do, the column is misread, so raise AuditError instead."""
+        """Skip the rows that match a condition. If most do, assume that the column is misread and raise AuditError."""
         is_invalid = self.table.select(condition).to_series().fill_null(value=False) & self.is_valid
         rows = is_invalid.arg_true()
         if not len(rows):
@@ -211,7 +211,7 @@ class _Parser:
         return numbers
 
     def _parse_extra(self, name: str) -> pl.Series:
-        """Return a column as booleans, as numbers if nearly all values are numbers, or else as categories."""
+        """Parse an extra column as booleans, as numbers if nearly all values are numeric, or as categories."""
         text = self._read_text(name)
         if text.str.to_lowercase().is_in(["true", "false"]).all():
             return text.str.to_lowercase() == "true"

@@ -19,18 +19,18 @@ from services.backoffice.addresses import index as address_index
 from services.runtime.process import end_with_parent
 from services.runtime.progress import ProgressCallback
 
-# Photos lie beside the dumps. A server loads the addresses from the map's file.
+# Photos are stored alongside the dumps, and the server reloads addresses from the map's address file.
 TABLES_WITHOUT_ROWS = ("proof_file", "address_index", "address_market", *address_index.TABLES)
-# The output of pg_restore begins with its settings, within this many lines.
+# pg_restore writes its SET statements within this many lines of the start of its output.
 HEADER_LINES = 30
-# Since version 17, pg_restore writes this setting, which earlier servers refuse.
+# pg_restore 17 and later emit this setting, which older servers reject.
 NEW_SETTING = b"SET transaction_timeout"
-# The bytes of SQL that pass from pg_restore to psql at a time.
+# The chunk size for piping SQL from pg_restore to psql.
 BLOCK_BYTES = 2**20
 
 
 def write_dump(programs: Path, dsn: str, snapshot: str, file: Path) -> None:
-    """Dump a database as an exported snapshot shows it. Raises BackupError."""
+    """Dump a database as of an exported snapshot, raising BackupError on failure."""
     options = [f"--exclude-table-data={table}" for table in TABLES_WITHOUT_ROWS]
     options += ["--format=custom", f"--snapshot={snapshot}"]
     with file.open("wb") as output, _run(programs / "pg_dump", options, dsn, stdout=output):
@@ -38,15 +38,15 @@ def write_dump(programs: Path, dsn: str, snapshot: str, file: Path) -> None:
 
 
 def load_dump(programs: Path, dsn: str, file: Path, *, before: str, after: str, report: ProgressCallback) -> None:
-    """Load a dump in one transaction, between the statements ``before`` and ``after``. Raises BackupError."""
+    """Run ``before``, load a dump and run ``after``, all in one transaction. Raises BackupError on failure."""
     restore_options = ["--no-owner", "--no-privileges", "--no-comments", "--no-tablespaces", "--file=-"]
-    # A terse error does not quote rows, which hold personal data.
+    # Terse errors do not quote rows, which contain personal data.
     psql_options = ["--no-psqlrc", "--quiet", "--set=ON_ERROR_STOP=1", "--set=VERBOSITY=terse"]
 
     with (
         file.open("rb", buffering=0) as dump,
         _run(programs / "psql", psql_options, dsn, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as psql,
-        suppress(BrokenPipeError),  # psql has failed, and its own message says why
+        suppress(BrokenPipeError),  # psql has failed, and its own error is more informative
     ):
         assert psql.stdin is not None, "it is a pipe"
         psql.stdin.write(f"BEGIN; SET LOCAL client_min_messages = error; {before};\n".encode())
@@ -57,13 +57,13 @@ def load_dump(programs: Path, dsn: str, file: Path, *, before: str, after: str, 
             psql.stdin.writelines(line for line in header if not line.startswith(NEW_SETTING))
             while block := pg_restore.stdout.read(BLOCK_BYTES):
                 psql.stdin.write(block)
-                report(dump.tell() / file.stat().st_size)  # pg_restore moves this position
+                report(dump.tell() / file.stat().st_size)  # the file offset is shared with pg_restore
 
         psql.stdin.write(f"RESET search_path; {after}; COMMIT;\n".encode())
 
 
 def split_password(dsn: str) -> tuple[str, str]:
-    """Return the URL of a database without its password, and the password."""
+    """Return a database URL with its password removed, and the password."""
     if match := re.fullmatch(r"(\w+://[^:@/?]*):([^/?]*)(@.*)", dsn):
         return match[1] + match[3], unquote(match[2])
     if match := re.fullmatch(r"(.*[?&])password=([^&]*)&?(.*)", dsn):
@@ -73,8 +73,8 @@ def split_password(dsn: str) -> tuple[str, str]:
 
 @contextmanager
 def _run(program: Path, options: list[str], dsn: str = "", **streams: Any) -> Iterator[subprocess.Popen[bytes]]:
-    """Run a program during the block, and wait for its end. Raise BackupError with its message if it fails."""
-    # Other users of the machine can read a command line, but not its environment.
+    """Run a program for the duration of the block and wait for it. Raises BackupError with its stderr if it fails."""
+    # Pass the password in the environment, because other users on the machine can read the command line.
     url, password = split_password(dsn)
     environment = os.environ | {"PGPASSWORD": password} if password else None
     command = [str(program), *options]

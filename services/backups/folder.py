@@ -30,14 +30,14 @@ MANIFEST = "manifest.json"
 MANIFEST_CHECKSUM = "manifest.sha256"
 DUMP = "database.dump"
 SHARED = "files"
-# The name of a saved file begins with the folder that it belongs to.
+# A saved file's name is prefixed with the directory that it came from.
 MARKET_FILES = "market"
 DATA_FILES = "data"
 NAME_FORMAT = "%Y-%m-%dT%H%M%SZ"
 NAME_PATTERN = "[0-9][0-9][0-9][0-9]-[0-9][0-9]-[0-9][0-9]T[0-9][0-9][0-9][0-9][0-9][0-9]Z"
 
 KEEP_ALL = timedelta(days=1)
-# Erased data leaves the backups within this time.
+# Erased data disappears from the backups within this time.
 KEEP_DAILY = timedelta(days=30)
 
 # The settings that specify files. A restore may rewrite these in gig.toml, and no others.
@@ -48,7 +48,7 @@ PATH_SETTINGS = get_args(PathSetting)
 
 
 def _check_saved_name(name: str) -> str:
-    """Return the name of a saved file. Raise ValueError unless it is a normalized path below market/ or data/."""
+    """Validate a saved file's name, raising ValueError unless it is a normalised path under market/ or data/."""
     prefix, *parts = name.split("/")
     if prefix not in (MARKET_FILES, DATA_FILES) or not parts or {"", ".", ".."} & {*parts} or "\0" in name:
         raise ValueError(f"{name!r} is not a path below {MARKET_FILES}/ or {DATA_FILES}/")
@@ -56,12 +56,12 @@ def _check_saved_name(name: str) -> str:
 
 
 SavedName = Annotated[str, AfterValidator(_check_saved_name)]
-# A checksum is also the name of a shared file.
+# Checksums also serve as the names of shared files.
 Checksum = Annotated[str, Field(pattern="^[0-9a-f]{64}$")]
 
 
 class SavedLog(BaseModel):
-    """The log of a market in a backup. The time of its first event distinguishes markets with the same id."""
+    """A market's log in a backup. The time of its first event distinguishes markets with the same ID."""
 
     first_time: datetime
     last_time: datetime
@@ -69,7 +69,7 @@ class SavedLog(BaseModel):
 
 
 class Photo(NamedTuple):
-    """A row of the table proof_file. ``checksum`` names the shared file with its content."""
+    """A row in the proof_file table. ``checksum`` is the name of the shared file that stores its content."""
 
     market_id: str
     job_id: str
@@ -82,13 +82,13 @@ class Manifest(BaseModel):
     """The contents of a backup. Every name that a restore uses as a path is validated here.
 
     Attributes:
-        version: The version of gig-dispatch that wrote it.
-        migration: The last migration of the database.
-        pg_dump: The major version of the program that wrote the dump.
-        logs: By market.
-        files: The checksum of each file in the backup's own folder, by name.
-        shared_files: The same for the files that lie in the shared folder.
-        paths: For each setting that names a file, the name under which it is saved.
+        version: The gig-dispatch version that wrote the backup.
+        migration: The last migration applied to the database.
+        pg_dump: The major version of pg_dump that wrote the dump.
+        logs: Each market's log, keyed by market ID.
+        files: The checksum of each file in the backup's own folder, keyed by name.
+        shared_files: The same for files in the shared folder.
+        paths: The saved file name for each setting that specifies a file.
     """
 
     time: AwareDatetime
@@ -110,12 +110,12 @@ class Manifest(BaseModel):
 
     @property
     def shared_checksums(self) -> set[str]:
-        """Return the names of the files that the backup needs in the shared folder."""
+        """Return the names of the shared files that the backup depends on."""
         return {*self.shared_files.values(), *(photo.checksum for photo in self.photos)}
 
 
 def select_kept(times: Collection[datetime], now: datetime) -> set[datetime]:
-    """Return the backups that stay: the newest, all of the last day, and the last of each day for 30 days."""
+    """Select the backups to keep: the newest, all from the past 24 hours, and each day's last for 30 days."""
     last_of_day = {time.date(): time for time in sorted(times)}
     daily = {time for time in last_of_day.values() if now - time < KEEP_DAILY}
     recent = {time for time in times if now - time < KEEP_ALL}
@@ -123,9 +123,9 @@ def select_kept(times: Collection[datetime], now: datetime) -> set[datetime]:
 
 
 def date_backups(folder: Path, now: datetime) -> dict[Path, datetime]:
-    """Return the time of each backup, which is never later than the next one's or than ``now``.
+    """Return each backup's time, capped at the next backup's time and at ``now``.
 
-    The names stay in order. So after one backup with a clock that was ahead, all later names are too far ahead.
+    Names always increase, so one backup made while the clock was ahead pushes all later names into the future too.
     """
     times = {}
     limit = now
@@ -139,17 +139,17 @@ def date_backups(folder: Path, now: datetime) -> dict[Path, datetime]:
 
 
 def list_backups(folder: Path) -> list[Path]:
-    """Return the complete backups in a folder, the oldest first."""
+    """Return the complete backups in a folder, oldest first."""
     return sorted(folder.glob(NAME_PATTERN))
 
 
 def parse_backup_time(backup: Path) -> datetime:
-    """Return the time in the name of a backup."""
+    """Parse the timestamp in a backup's name."""
     return datetime.strptime(backup.name, NAME_FORMAT).replace(tzinfo=UTC)
 
 
 def compute_checksum(file: Path) -> str:
-    """Return the SHA-256 of a file."""
+    """Return a file's SHA-256 hex digest."""
     with file.open("rb") as content:
         return hashlib.file_digest(content, "sha256").hexdigest()
 
@@ -160,13 +160,13 @@ def is_intact(folder: Path, name: str, checksum: str) -> bool:
 
 
 def _is_regular_file(folder: Path, name: str) -> bool:
-    """Return whether a file exists, and no part of its name is a symbolic link, which could lead out of the folder."""
+    """Return whether a file exists and its path contains no symbolic links, which could point outside the folder."""
     file = folder.resolve() / name
     return file.is_file() and os.path.realpath(file) == str(file)
 
 
 def read_manifest(backup: Path) -> Manifest | None:
-    """Return the manifest of a backup, or None if it is missing, damaged or invalid."""
+    """Return a backup's manifest, or None if it is missing, corrupt or invalid."""
     if not _is_regular_file(backup, MANIFEST_CHECKSUM):
         return None
     if not is_intact(backup, MANIFEST, (backup / MANIFEST_CHECKSUM).read_text("utf-8-sig", errors="replace")):
@@ -179,12 +179,12 @@ def read_manifest(backup: Path) -> Manifest | None:
 
 
 def read_newest_manifest(folder: Path) -> Manifest | None:
-    """Return the newest manifest that is not damaged, if there is one."""
+    """Return the newest intact manifest, or None."""
     return next(filter(None, map(read_manifest, reversed(list_backups(folder)))), None)
 
 
 def check_backup(backup: Path) -> Manifest:
-    """Return the manifest of a backup. Raise BackupError if it, the dump or another of its own files is damaged."""
+    """Verify a backup and return its manifest. Raises BackupError if any non-shared file is corrupt or missing."""
     manifest = read_manifest(backup)
     damaged = [MANIFEST]
     if manifest is not None:

@@ -37,14 +37,14 @@ from services.worker.recovery.restoring import restore
 log = logging.getLogger(__name__)
 
 SETTINGS_FILE = f"{MARKET_FILES}/{FILE}"
-# The settings that say where the database is.
+# The settings that determine the database's location.
 LOCATIONS = ("data_dir", "database_url")
 
 
 def find_damaged_files(backup: Path, manifest: Manifest) -> dict[str, str]:
-    """Return a sentence for each damaged shared file, by its checksum.
+    """Return a warning for each corrupt or missing shared file, keyed by checksum.
 
-    A restore goes on without these files, because the earlier backups depend on the same ones.
+    The restore continues without these files, because earlier backups share the same copies.
     """
     subjects = {photo.checksum: f"a photo or signature of job {photo.job_id}" for photo in manifest.photos}
     subjects |= {checksum: name for name, checksum in manifest.shared_files.items()}
@@ -61,7 +61,7 @@ def find_damaged_files(backup: Path, manifest: Manifest) -> dict[str, str]:
 
 
 def _remove_on_failure(path: Path, undo: ExitStack) -> None:
-    """Register the removal of a path that is about to be created, and of its new parents. Existing ones stay."""
+    """Register cleanup for a path that is about to be created, and for its new parents. Existing paths are kept."""
     for parent in reversed(path.parents):
         if not os.path.lexists(parent):
             undo.callback(_remove, parent, Path.rmdir)
@@ -83,14 +83,14 @@ def _remove_tree(path: Path) -> None:
 
 
 def track_embedded_database(settings: Settings, undo: ExitStack) -> None:
-    """Register the removal of the files that starting the embedded PostgreSQL will create, if the settings use it."""
+    """Register cleanup for the files that the embedded PostgreSQL will create, if the settings use it."""
     if not settings.database_url:
         for name in DATA_DIR_ENTRIES:
             _remove_on_failure(settings.data_dir / name, undo)
 
 
 def _copy_new_file(source: Path, target: Path, undo: ExitStack) -> None:
-    """Copy a file to a path that does not exist. It appears there only when it is complete."""
+    """Copy a file atomically to a path that does not exist yet."""
     _remove_on_failure(target, undo)
     target.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=target.parent, suffix=".unfinished") as scratch:
@@ -100,10 +100,10 @@ def _copy_new_file(source: Path, target: Path, undo: ExitStack) -> None:
 
 
 def restore_settings(backup: Path, manifest: Manifest, settings: Settings, undo: ExitStack) -> Settings:
-    """Write the backup's file of settings into the current folder, unless there is one, and return the new settings.
+    """Restore the settings file to the current folder, unless one is already in use, and return the new settings.
 
-    The file gets the options that say where the database is. It names the backup's markets, and the restored copy of
-    each file that this machine lacks.
+    The restored file is updated with any command-line options for the database's location, the backup's markets, and
+    the path to the restored copy of each file that is missing on this machine.
 
     Raises:
         BackupError: The backup's settings would place the data directory outside the current folder.
@@ -143,7 +143,7 @@ def restore_settings(backup: Path, manifest: Manifest, settings: Settings, undo:
 
 
 def locate_file(name: str, settings: Settings) -> Path:
-    """Return where a file of a backup belongs."""
+    """Return the path to which a saved file is restored."""
     prefix, _, path = name.partition("/")
     return _get_root(prefix, settings) / path
 
@@ -157,9 +157,9 @@ def _get_root(prefix: str, settings: Settings) -> Path:
 def restore_files(
     backup: Path, manifest: Manifest, settings: Settings, damaged: Mapping[str, str], undo: ExitStack
 ) -> Iterator[str]:
-    """Write the files that do not exist, and yield a warning for each that exists with another content.
+    """Restore the missing files, and yield a warning for each existing file that differs from the backup.
 
-    Raises BackupError if a symbolic link would lead a file out of the market's folder or the data directory.
+    Raises BackupError if a symbolic link would place a file outside the market's folder or the data directory.
     """
     sources = {name: (backup / name, checksum) for name, checksum in manifest.files.items()}
     for name, checksum in manifest.shared_files.items():
@@ -186,10 +186,10 @@ def restore_files(
 
 @asynccontextmanager
 async def revert_database_on_failure(dsn: str, market_ids: Collection[str]) -> AsyncIterator[None]:
-    """If the block fails or is cancelled, remove the tables and those of these markets that it has added.
+    """If the block fails or is cancelled, remove the tables that it created and any of these markets that it added.
 
-    A restore takes many transactions, so it cannot simply roll back. Other restores into the database wait for the
-    block, so that none removes another's work.
+    A restore spans many transactions, so it cannot simply roll back. A lock serialises restores into the same
+    database, so that one cannot remove another's work.
     """
     connection = await Connector(dsn).connect()
     try:
@@ -199,7 +199,7 @@ async def revert_database_on_failure(dsn: str, market_ids: Collection[str]) -> A
         try:
             yield
         except BaseException:
-            # Ctrl-C can end a child process first, and cancel this task only now.
+            # Ctrl-C may kill a child process first and cancel this task only afterwards, so shield the cleanup.
             reverting = asyncio.create_task(_revert_database(dsn, old_objects, new_ids))
             with suppress(asyncio.CancelledError):
                 await asyncio.shield(reverting)
@@ -210,7 +210,7 @@ async def revert_database_on_failure(dsn: str, market_ids: Collection[str]) -> A
 
 
 async def _revert_database(dsn: str, old_objects: set[str], new_ids: set[str]) -> None:
-    """Delete the rows of the markets ``new_ids``. If no market is left, drop our objects except ``old_objects``."""
+    """Delete all rows for the markets in ``new_ids``. If no market remains, drop our objects except ``old_objects``."""
     try:
         connection = await Connector(dsn).connect()
         try:
@@ -228,13 +228,13 @@ async def _revert_database(dsn: str, old_objects: set[str], new_ids: set[str]) -
 
 
 async def _fetch_objects(connection: Connection) -> dict[str, bool]:
-    """Return the database's objects as operands of DROP, and whether a dump or a migration has created each."""
+    """Map each database object, written as a DROP operand, to whether our dump or migrations created it."""
     tables = ["migration", *(_list_tables() if await _has_schema(connection) else ())]
     return {row["name"]: row["is_ours"] for row in await connection.fetch(query("database_objects"), tables)}
 
 
 async def _drop_objects(connection: Connection, names: set[str]) -> None:
-    """Drop objects from ``_fetch_objects``. A schema stays if another application has created something in it."""
+    """Drop objects listed by ``_fetch_objects``, keeping any schema that another application has added objects to."""
     schemas = {name for name in names if name.startswith("schema ")}
     for name in names - schemas:
         await connection.execute(f"DROP {name} CASCADE")
@@ -251,7 +251,7 @@ async def _fetch_market_ids(connection: Connection) -> set[str]:
 
 
 async def _has_schema(connection: Connection) -> bool:
-    # Tables with these names are ours only if a server or an earlier restore has created them.
+    # Tables with our names count as ours only if a server or an earlier restore created them.
     return bool(
         await connection.fetchval("SELECT to_regclass('market') IS NOT NULL AND to_regclass('event') IS NOT NULL")
     )
@@ -262,7 +262,7 @@ def _list_tables() -> list[str]:
 
 
 async def check_empty(dsn: str) -> None:
-    """Raise BackupError if the database has a market. One whose restore did not end does not count."""
+    """Raise BackupError if the database contains a market, ignoring any left by an unfinished restore."""
     connection = await Connector(dsn).connect()
     try:
         logs = await fetch_logs(connection)
@@ -284,9 +284,9 @@ async def restore_database(
     damaged: Mapping[str, str],
     report: ProgressCallback,
 ) -> None:
-    """Load the dump and the photos into a database that passes ``check_empty``. Then call ``end_restore``.
+    """Load the dump and photos into a database that has passed ``check_empty``.
 
-    Until then no server can serve the markets, and the restore can be repeated.
+    Until ``end_restore`` is called, no server can host the markets, and the restore can be retried.
     """
     programs, _ = find_client_programs(manifest.pg_dump, postgres_bin)
     connection = await Connector(dsn).connect()
@@ -309,7 +309,7 @@ async def restore_database(
 
 
 async def replay_until(pool: asyncpg.Pool, market_id: str, until: int, report: Callable[[int], None]) -> LogVerifier:
-    """Cut a restored log after an event, and compute all that follows from the log again."""
+    """Truncate a restored log after event ``until``, and rebuild all data derived from it."""
     with tempfile.TemporaryDirectory() as folder:
         copy = Path(folder, "events.log")
         with open_log(copy, "wb") as file:
@@ -324,5 +324,5 @@ async def replay_until(pool: asyncpg.Pool, market_id: str, until: int, report: C
 
 
 async def end_restore(pool: asyncpg.Pool, manifest: Manifest) -> None:
-    """Let the markets be served. Each records the restore in its log when it starts."""
+    """Allow servers to host the restored markets. Each market records the restore in its log when it starts."""
     await pool.execute(query("end_restores"), list(manifest.logs))

@@ -23,15 +23,15 @@ from services.runtime.warm_process import run_in_child
 
 log = logging.getLogger(__name__)
 
-# All in wall seconds.
+# All durations are in wall-clock seconds.
 EVERY_S = 3600.0
 RETRY_S = 300.0
-# A disk that hangs delays the start of a server by this long.
+# The longest that an unresponsive disk can delay server startup.
 READ_LIMIT_S = 10.0
 
 
 class BackupSchedule:
-    """Makes the backups of a server in child processes. A failure changes only ``status`` and the metrics."""
+    """Runs a server's backups in child processes. Failures are reported in ``status`` and the metrics, not raised."""
 
     def __init__(self, folder: Path, settings: Settings, dsn: str, registry: CollectorRegistry) -> None:
         self._arguments = folder, settings, dsn
@@ -45,10 +45,10 @@ class BackupSchedule:
         Gauge("gig_backup_failed", text, registry=registry).set_function(lambda: bool(self.status.failure))
 
     async def back_up_before_upgrade(self) -> None:
-        """Back up, unless the database is new or this version has made the newest backup. Call it before migrating."""
+        """Back up before migrating, unless the database is new or the newest backup was made by this version."""
         try:
             newest = await asyncio.wait_for(asyncio.to_thread(read_newest_manifest, self._folder), READ_LIMIT_S)
-        except (OSError, ValueError):  # the first hourly backup says why
+        except (OSError, ValueError):  # the first hourly backup will report the cause
             log.warning("cannot read %s, so the server starts without backing up first", self._folder)
             return
 
@@ -79,7 +79,7 @@ class BackupSchedule:
         began_s = time.time()
         try:
             self.status.failure = await run_in_child(_try_backup, *self._arguments)
-        except Exception as error:  # dispatch must go on
+        except Exception as error:  # a failed backup must not stop dispatch
             self.status.failure = redact_error(error)
 
         if self.status.failure:
@@ -90,7 +90,7 @@ class BackupSchedule:
 
 
 def _try_backup(folder: Path, settings: Settings, dsn: str) -> str:
-    """Back up, and return why it has failed, or an empty string."""
+    """Write a backup, and return the error message, or an empty string on success."""
     try:
         asyncio.run(write_backup(folder, settings, dsn))
     except (BackupError, ProgramsMissing, SettingsError, OSError) as error:

@@ -47,24 +47,24 @@ from services.local.roads import get_street_tiles_path
 from services.runtime.market_settings import resolve_market_settings
 from services.runtime.settings import FILE, Settings
 
-# The file in the data directory that lists the folders which have got a marker.
+# A file in the data directory that lists the backup folders that have been given a marker.
 KNOWN_FOLDERS = "backup-folders.txt"
-# A backup has this name while it is written or deleted.
+# A backup's temporary name while it is being written or deleted.
 UNFINISHED = ".unfinished"
-# Files in the market's folder that are saved even if no setting names them.
+# Files in the market's folder that are saved even if no setting refers to them.
 FILE_PATTERNS = ("*.toml", "*.geojson", "*.pem", "*.py")
 MAP_PATTERNS = ("*.osm.pbf",)
 
 
 async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path, Manifest]:
-    """Back up the database ``dsn`` and the files of the settings, and prune the folder. It blocks its thread.
+    """Back up the database and the configured files, then prune the folder. This blocks the calling thread.
 
     Raises:
-        BackupError: The folder is missing or another market's, the database has no market, or a required file is
-            missing.
+        BackupError: The folder is missing or belongs to another market, the database has no market, or a required
+            file is missing.
         OSError: A file is unreadable, or the disk is full.
-        SettingsError: The file of markets is missing or invalid.
-        ProgramsMissing: This machine has no pg_dump for the database.
+        SettingsError: The markets file is missing or invalid.
+        ProgramsMissing: No compatible pg_dump is installed.
     """
     prepare_folder(folder, settings.data_dir)
     with _lock(folder) as draft:
@@ -74,7 +74,7 @@ async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path
         for path in (*draft.rglob("*"), draft, folder / SHARED):
             _seal(path)
 
-        # The names stay in order, also if the clock goes back.
+        # Keep the names in order even if the clock goes backwards.
         later_times = [parse_backup_time(backup) + timedelta(seconds=1) for backup in list_backups(folder)]
         backup = draft.rename(folder / max([manifest.time, *later_times]).strftime(NAME_FORMAT))
         _sync(folder)
@@ -84,7 +84,7 @@ async def write_backup(folder: Path, settings: Settings, dsn: str) -> tuple[Path
 
 
 def prepare_folder(folder: Path, data_dir: Path) -> None:
-    """Create and mark a new folder for backups. Raise BackupError if its disk does not seem to be mounted."""
+    """Create and mark a backup folder if it is new. Raises BackupError if its disk appears to be unmounted."""
     record = data_dir / KNOWN_FOLDERS
     known_folders = record.read_text("utf-8-sig").splitlines() if record.exists() else []
     name = os.path.abspath(folder)
@@ -107,11 +107,11 @@ def prepare_folder(folder: Path, data_dir: Path) -> None:
 
 @contextmanager
 def _lock(folder: Path) -> Iterator[Path]:
-    """Wait for other writers of a folder, and yield the path for a draft. Afterwards, delete what no backup uses."""
+    """Lock a folder against other writers, and yield the path for a draft. On exit, delete any unused files."""
     draft = folder / UNFINISHED
     with (folder / MARKER).open("ab") as marker:
         fcntl.flock(marker, fcntl.LOCK_EX)
-        shutil.rmtree(draft, ignore_errors=True)  # left by a process that was killed
+        shutil.rmtree(draft, ignore_errors=True)  # left behind by a killed process
         try:
             yield draft
         finally:
@@ -120,7 +120,7 @@ def _lock(folder: Path) -> Iterator[Path]:
 
 
 async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
-    """Write the dump and the files, and return their manifest. The dump and the photos show the same moment."""
+    """Write the dump and files, and return their manifest. The dump and photos come from the same snapshot."""
     time = datetime.now(UTC)
     connection = await Connector(dsn).connect()
     try:
@@ -162,14 +162,14 @@ async def _write_draft(draft: Path, settings: Settings, dsn: str) -> Manifest:
 
 
 async def fetch_logs(connection: Connection) -> dict[str, SavedLog]:
-    """Return the logs of the markets that can be served, by id. The database may have no tables yet."""
+    """Return the logs of the markets that can be served, keyed by market ID. The database may have no tables yet."""
     if await connection.fetchval("SELECT to_regclass('market')") is None:
         return {}
     return {row["market_id"]: SavedLog(**row) for row in await connection.fetch(query("backup_logs"))}
 
 
 def _check_owner(folder: Path, logs: Mapping[str, SavedLog]) -> None:
-    """Raise BackupError unless there is a market, and the folder is new or has one of these markets."""
+    """Raise BackupError if there are no markets, or if the folder's newest backup contains none of them."""
     if not logs:
         raise BackupError("this database has no market to back up: start the server once, or correct the settings")
 
@@ -180,7 +180,7 @@ def _check_owner(folder: Path, logs: Mapping[str, SavedLog]) -> None:
         raise BackupError(f"{folder} holds the backups of another market: restore them, or choose another folder")
 
 
-# --- Shared files. Each backup reads them, so that it replaces a damaged one instead of depending on it.
+# --- Shared files. Every backup verifies them, so that a corrupt one is replaced rather than reused.
 
 
 async def _save_photos(connection: Connection, draft: Path) -> list[Photo]:
@@ -210,7 +210,7 @@ def _share(file: Path) -> str:
 
 
 def _seal(path: Path) -> None:
-    """Close a file or folder to other users, and write it to the disk."""
+    """Make a file or folder accessible only to its owner, and flush it to disk."""
     path.chmod(0o700 if path.is_dir() else 0o600)
     _sync(path)
 
@@ -224,7 +224,7 @@ def _sync(path: Path) -> None:
 
 
 def _prune(folder: Path, now: datetime) -> None:
-    """Delete the expired backups, except the newest one that is intact."""
+    """Delete expired backups, always keeping the newest intact one."""
     times = date_backups(folder, now)
     if not times:
         return
@@ -248,7 +248,7 @@ def _delete_unused_files(folder: Path) -> None:
     """Delete the shared files that no backup refers to."""
     needed: set[str] = set()
     for manifest in map(read_manifest, list_backups(folder)):
-        if manifest is None:  # its backup may need any file
+        if manifest is None:  # this backup could depend on any file
             return
         needed |= manifest.shared_checksums
 
@@ -257,13 +257,13 @@ def _delete_unused_files(folder: Path) -> None:
             file.unlink()
 
 
-# --- The files of the settings
+# --- Configured files
 
 
 def _list_files(settings: Settings) -> tuple[dict[str, Path], dict[str, Path]]:
-    """Return the small files and the files of the map, each by its name in a backup.
+    """Return the small files and the map files, each keyed by its saved name.
 
-    Raises BackupError if a file is missing without which a restored server would not start, or would reject all tokens.
+    Raises BackupError if a missing file would stop a restored server from starting or make it reject all tokens.
     """
     files = [settings.data_dir / name for name in (KEY_FILE, JWKS_FILE, KNOWN_FOLDERS)]
     if settings.file:
@@ -296,7 +296,7 @@ def _list_files(settings: Settings) -> tuple[dict[str, Path], dict[str, Path]]:
 
 
 def _uses_development_key(settings: Settings) -> bool:
-    """Return whether the server has a development key. Without a market folder, only its public half shows that."""
+    """Return whether the server uses a development key. Outside a market folder, its public key is the only sign."""
     if settings.token_keys or settings.oidc_issuer:
         return False
     is_market_folder = settings.file is not None and not settings.database_url
@@ -309,7 +309,7 @@ def _require_file(path: Path, purpose: str) -> None:
 
 
 def _list_road_files(roads: Path) -> list[Path]:
-    """Return the files of a road network. Raise BackupError if a server could not load it."""
+    """Return a road network's files, raising BackupError if a server would be unable to load it."""
     try:
         load_tables(roads)
     except RoadsError as error:
@@ -318,7 +318,7 @@ def _list_road_files(roads: Path) -> list[Path]:
 
 
 def _find_path(settings: Settings, name: str) -> Path | None:
-    """Return the path that a setting holds, or None if it is unset, a URL or the name of a preset."""
+    """Return a setting's path, or None if the setting is unset, a URL or a preset name."""
     value = getattr(settings, name)
     if name == "policy" and value not in preset_names():
         return Path(value)
@@ -326,7 +326,7 @@ def _find_path(settings: Settings, name: str) -> Path | None:
 
 
 def _name_file(path: Path, settings: Settings) -> str:
-    """Return the name of a file in a backup. A file from outside the market's folder returns in the data directory."""
+    """Return a file's saved name. Files from outside the market's folder are restored into the data directory."""
     absolute = Path(os.path.abspath(path))
     roots = {DATA_FILES: settings.data_dir}
     if settings.file:

@@ -9,12 +9,12 @@ from functools import cached_property
 
 from dispatcher.core.roles import Role
 
-# Roles of people who work for the operator of the market. The log records whenever they access data about others.
+# The roles of the market operator's staff. Whenever they access other people's data, it is recorded in the log.
 PRIVILEGED = frozenset({Role.REVIEWER, Role.OPERATOR, Role.RESEARCHER})
 
 
 class About(Enum):
-    """Whose data a privileged role receives from a method, in addition to the people whose ids are in the response."""
+    """Whose data a method exposes to a privileged role, in addition to the people whose IDs are in the response."""
 
     NOBODY = "nobody but the caller"
     NAMED = "the person whom the request names"
@@ -25,13 +25,13 @@ class About(Enum):
 
 @dataclass(frozen=True)
 class Rule:
-    """The access rule of a method.
+    """A method's access rule.
 
     Attributes:
-        data: The name of the method.
-        own: Roles that may call it about themselves, with the field of the request that must contain the caller's id.
-        looked_up: Roles that may call it about themselves; the method looks up whom the record belongs to.
-        all: Roles that may call it about anybody.
+        data: The method's name.
+        own: Roles limited to their own data, each mapped to the request field that must contain the caller's ID.
+        looked_up: Roles limited to their own data, where the method itself looks up the record's owner.
+        all: Roles that may access anyone's data.
         about: The people whose data a privileged role receives.
     """
 
@@ -51,23 +51,23 @@ class Rule:
 
     @property
     def subjects(self) -> frozenset[str]:
-        """Return the fields that can name the person whom the request is about."""
+        """Return the request fields that can identify the person the request is about."""
         return frozenset(self.own.values())
 
     @cached_property
     def default_fields(self) -> Mapping[Role, str]:
-        """Return the entries of ``own`` whose field defaults to the caller if it is required."""
+        """Return the entries of ``own`` whose field, if required, defaults to the caller's ID."""
         return {role: name for role, name in self.own.items() if role in (Role.CLIENT, Role.COURIER)}
 
     def audits(self, role: Role) -> bool:
-        """Return whether the log must record calls of this role, because they can read data about others."""
+        """Return whether this role's requests must be recorded in the log because they can read other people's data."""
         if role not in PRIVILEGED or role not in self.roles or self.about is About.NOBODY:
             return False
         return role in self.all or self.about is not About.NAMED
 
 
 _EVERYBODY = tuple(Role)
-# The roles that may read the pages of the HTTP port, by path without the first slash. No page has data about others.
+# The roles that may access each HTTP path (without its leading slash). None of these pages exposes other people's data.
 PAGES: Mapping[str, Collection[Role]] = {
     "metrics": (Role.OPERATOR, Role.RESEARCHER),
     "sd": (Role.OPERATOR, Role.RESEARCHER),

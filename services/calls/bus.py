@@ -19,13 +19,13 @@ from services.calls.worker import CourierConnection, MarketCalls, Outbox
 
 @dataclass(frozen=True, slots=True)
 class MarketEntry:
-    """What the directory knows about a market.
+    """A market's entry in the directory.
 
     Attributes:
         worker_id: The process that serves the market.
-        epoch: The epoch of its log writer. A higher epoch replaces a lower one.
-        service_area: The polygons where it accepts jobs, as a GeoJSON geometry. Empty for the whole world, and None if
-            the directory does not have it yet.
+        epoch: The epoch of the market's log writer. An entry with a higher epoch supersedes one with a lower epoch.
+        service_area: The area in which the market accepts jobs, as a GeoJSON geometry. Empty for the whole world, or
+            None if the directory has not received it yet.
     """
 
     market_id: str
@@ -35,18 +35,18 @@ class MarketEntry:
 
 
 class Directory:
-    """The markets that can be reached. ``markets``: the entries by market, as this process knows them now."""
+    """The directory of reachable markets. ``markets`` is this process's current view, keyed by market ID."""
 
     def __init__(self) -> None:
         self.markets: dict[str, MarketEntry] = {}
 
     @property
     def settled(self) -> bool:
-        """Return whether this process has listened for long enough to know all markets."""
+        """Return whether this process has been listening long enough to have discovered all markets."""
         return True
 
     async def put(self, entry: MarketEntry) -> None:
-        """Add or replace the entry of a market, unless the existing entry has a higher epoch."""
+        """Add or replace a market's entry, unless the existing one has a higher epoch."""
         existing = self.markets.get(entry.market_id)
         if existing is None or existing.epoch <= entry.epoch:
             self.markets[entry.market_id] = entry
@@ -54,14 +54,14 @@ class Directory:
 
 class Subscription(Protocol):
     async def close(self) -> None:
-        """Stop receiving. May be called twice."""
+        """Unsubscribe. This is safe to call more than once."""
 
 
 class Bus(Protocol):
-    """Passes calls to the worker of a market.
+    """Routes RPCs to the worker that hosts a market.
 
-    A failed call raises a DispatchError or a FailedCall. It raises NotServed if the market has no worker now, or if its
-    worker was lost before the response.
+    A failed RPC raises DispatchError or FailedCall. In particular, it raises NotServed if the market currently has no
+    worker, or if the worker was lost before it responded.
     """
 
     @property
@@ -69,28 +69,28 @@ class Bus(Protocol):
 
     @property
     def processes(self) -> Sequence[bus_pb.Presence]:
-        """Return the processes of the cluster; empty for a standalone server."""
+        """Return the cluster's processes, or an empty sequence for a standalone server."""
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
-        """Carry out a call with one response. Raises NotServed if it has not begun by ``call.begin_by_s``."""
+        """Execute a unary RPC, raising NotServed if it has not started by ``call.begin_by_s``."""
 
     def stream(self, market_id: str, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        """Carry out a call with a stream of responses. A missing response ends it with NotServed."""
+        """Execute a server-streaming RPC. If a response is lost, the stream fails with NotServed."""
 
     def connect(self, market_id: str, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
-        """Open a courier's stream. If the worker is lost, the outbox ends with NotServed."""
+        """Open a courier's stream. If the worker is lost, the outbox is closed with NotServed."""
 
     def accepting(self, market_id: str) -> bool:
-        """Return whether the market accepts calls now, as far as this process knows."""
+        """Return whether the market is currently accepting requests, as far as this process can tell."""
 
     async def wait_for_worker(self, market_id: str, timeout_s: float) -> None:
-        """Wait until a worker begins to serve the market, or until ``timeout_s`` wall seconds have passed."""
+        """Wait until a worker starts serving the market, for at most ``timeout_s`` wall-clock seconds."""
 
     async def serve(self, entry: MarketEntry, market_calls: MarketCalls) -> Subscription:
-        """List a market in the directory, and route its calls to ``market_calls`` until the subscription is closed."""
+        """Register a market in the directory, and route its RPCs to ``market_calls`` until the subscription closes."""
 
 
-# --- The bus of a single process
+# --- The in-memory bus
 
 
 class MemorySubscription:
@@ -102,10 +102,10 @@ class MemorySubscription:
 
 
 class MemoryBus:
-    """The Bus of a standalone server: the edge and the markets share a process, so it calls them directly.
+    """The Bus for a standalone server, where the edge shares a process with the markets and calls them directly.
 
     Args:
-        is_ready: Takes the id of a served market, and returns whether that market accepts calls now.
+        is_ready: Returns whether the market with the given ID is currently accepting requests.
     """
 
     def __init__(self, is_ready: Callable[[str], bool] = lambda _market_id: True) -> None:

@@ -18,41 +18,41 @@ from services.calls.access import About
 from services.calls.caller import PERSON_ID, Caller
 from services.calls.methods import get_access_rule
 
-# Returned instead of a person's id, if a response has data about everyone in the market.
+# Returned instead of a person's ID if a response contains data about everyone in the market.
 EVERYBODY = ""
-# The most wall seconds for which a call waits for its market.
+# The maximum time that a request waits for its market, in wall-clock seconds.
 MAX_WAIT_S = 20.0
 
 M = TypeVar("M", bound=Message)
 
 
 class ConcurrencySlot(Protocol):
-    """A slot among the calls in progress at the edge, whose number is limited."""
+    """One of the edge's limited slots for in-flight requests."""
 
     def lend(self) -> AbstractAsyncContextManager[None]:
-        """Let other calls use the slot during the block."""
+        """Let other requests use the slot for the duration of the block."""
 
 
 @dataclass(slots=True)
 class Call(Generic[M]):
-    """A call of a method that the edge has authenticated, limited, validated and authorized.
+    """An RPC that the edge has authenticated, rate-limited, validated and authorised.
 
-    It also tracks whose data the call reads. The worker calls ``report`` for people whose data is in a response without
-    their id. Before it sends the response, it records an access on the log for each person from ``take_accesses``.
+    It also tracks whose data is read. The worker calls ``report`` for people whose data appears in a response without
+    their ID. Before sending the response, it logs an access for each person that ``take_accesses`` returns.
 
     Attributes:
-        method: Service/Method, or one of the methods that edges call for themselves.
-        caller: The caller, in the role of this call.
+        method: "Service/Method", or one of the edge's internal methods.
+        caller: The caller, with the role chosen for this request.
         request: The decoded and validated request.
-        seconds_left: Wall seconds until the caller's deadline, or None if there is none.
-        market: The market that the caller names, or empty.
-        traceparent: The caller's trace (W3C Trace Context), or empty.
-        slot: The call's concurrency slot at the edge; None for streams.
-        language: The code of the caller's preferred language.
-        has_addresses: Whether the request has addresses that the worker must geocode. Only the edge sets it.
-        digest: The hash of the request before the worker has changed it. Only the worker sets it.
-        arrived_s: When the call arrived in this process, in monotonic seconds.
-        max_wait_s: Wall seconds for which it may wait for its market. The edge lowers them for a short deadline.
+        seconds_left: Wall-clock seconds until the caller's deadline, or None if there is no deadline.
+        market: The market that the caller specified, or empty.
+        traceparent: The caller's W3C Trace Context header, or empty.
+        slot: The request's concurrency slot at the edge; None for streams.
+        language: The caller's preferred language code.
+        has_addresses: Whether the request contains addresses that the worker must geocode. Set only by the edge.
+        digest: The request's hash before the worker modified it. Set only by the worker.
+        arrived_s: When the request arrived in this process, in monotonic seconds.
+        max_wait_s: How long to wait for the market, in wall-clock seconds. The edge reduces this for short deadlines.
     """
 
     method: str
@@ -70,7 +70,7 @@ class Call(Generic[M]):
     max_wait_s: float = MAX_WAIT_S
     _reported_ids: list[str] = field(default_factory=list)
     _responded: bool = False
-    # People who need no record: the caller, and those whom an earlier response recorded.
+    # People for whom no access needs to be logged: the caller, and anyone already logged for an earlier response.
     _recorded: set[str] = field(init=False)
 
     def __post_init__(self) -> None:
@@ -78,23 +78,23 @@ class Call(Generic[M]):
 
     @property
     def begin_by_s(self) -> float:
-        """Return the monotonic time after which a call with one response must not begin."""
+        """Return the monotonic time after which a unary RPC must not start."""
         return self.arrived_s + self.max_wait_s
 
     def authorize(self, person_id: str) -> None:
-        """Check that the caller may read data about a person whom the method has looked up, and report the person.
+        """Check that the caller may read a record's data, given its owner, and report the access.
 
-        Raises NotAllowed.
+        Raises NotAllowed if the record belongs to someone else and the caller's role is limited to its own data.
         """
         if person_id != self.caller.person_id and self.caller.role not in get_access_rule(self.method).all:
             raise NotAllowed("NOT_YOURS", "this belongs to another person", method=self.method)
         self.report(person_id)
 
     def authorize_party(self, parties: Mapping[Role, str]) -> None:
-        """Authorize as ``authorize`` does, for a record that has a person in each of several roles.
+        """Authorise access like ``authorize``, for a record that involves one person in each of several roles.
 
-        A caller with several roles continues in the first role of ``parties`` that is theirs in this record. A
-        privileged caller reads the data of the first party.
+        A caller with several roles switches to the first role in ``parties`` that they have in this record. For a
+        privileged caller, the access is reported against the first party.
         """
         caller = self.caller
         rule = get_access_rule(self.method)
@@ -108,15 +108,15 @@ class Call(Generic[M]):
         self.authorize(parties.get(self.caller.role, first_party))
 
     def report(self, *person_ids: str) -> None:
-        """Report that the next response contains data about these people, although it does not name them."""
+        """Report that the next response contains data about these people, even though it omits their IDs."""
         self._reported_ids += person_ids
 
     def take_accesses(self, response: Message | None = None) -> list[str]:
-        """Return the people whose data the next response contains, if the log must record the access.
+        """Return the people whose data is in the next response, if the access must be recorded in the log.
 
-        They are the people whom the response or the request names, and those whom the method reports. Each person is
-        returned once in a call. ``[EVERYBODY]`` stands for everyone in the market. It is also the result if a method
-        should have looked up a person but its first response names nobody, so that the access is still recorded.
+        This covers IDs in the request or response, plus any passed to ``report``. Each person is returned only once
+        per RPC. ``[EVERYBODY]`` means everyone in the market. It is also returned if a method should have looked up a
+        person but its first response identifies nobody, so that the access is still recorded.
         """
         person_ids = self._reported_ids
         is_first = not self._responded
@@ -137,7 +137,7 @@ class Call(Generic[M]):
         if is_first and (rule.about is About.EVERYBODY or lookup_is_missing):
             return [EVERYBODY]
 
-        # Keep only valid ids: redaction replaces some with placeholders, such as "another courier (1)".
+        # Keep only valid IDs, because redaction replaces some with placeholders such as "another courier (1)".
         people = [
             person_id
             for person_id in dict.fromkeys(person_ids)

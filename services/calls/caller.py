@@ -10,7 +10,7 @@ from dataclasses import KW_ONLY, dataclass, field
 from dispatcher.core.ids import pack
 from dispatcher.core.roles import Role
 
-# A person with several roles makes a call in the first of these that may make it.
+# A person with several roles acts in the first of these that is allowed to call the method.
 PRECEDENCE = (
     Role.OPERATOR,
     Role.REVIEWER,
@@ -20,22 +20,22 @@ PRECEDENCE = (
     Role.COURIER,
     Role.CLIENT,
 )
-# The pattern of ids of people in the contract. Always use it with fullmatch: `$` would accept a trailing newline.
+# The API's pattern for person IDs. Always use it with fullmatch, because `$` would accept a trailing newline.
 PERSON_ID = re.compile(r"[A-Za-z0-9._:@-]{1,128}")
-# Stands for the caller's own id in a request. It is not a valid id itself.
+# A placeholder for the caller's own ID in a request. It is not itself a valid ID.
 ME = "(me)"
-# The header or metadata that holds the token (RFC 6750).
+# The header or metadata key for the bearer token (RFC 6750).
 AUTHORIZATION = "authorization"
-# The header or metadata that names the market of a call.
+# The header or metadata key that selects a request's market.
 MARKET = "gig-market"
-# The header or metadata by which a person with several roles chooses the role of a call.
+# The header or metadata key that lets a person with several roles choose one for a request.
 ROLE = "gig-role"
-# Stands for all markets in the claim `markets`.
+# A wildcard for all markets in the `markets` claim.
 ALL_MARKETS = "*"
 
 
 def bearer(token: str, market: str = "") -> tuple[tuple[str, str], ...]:
-    """Return the metadata of a call with this token. ``market``: may be empty if the server has only one market."""
+    """Return the gRPC metadata for a bearer token. ``market`` is optional if the server hosts only one market."""
     authorization = (AUTHORIZATION, f"Bearer {token}")
     if market:
         return (authorization, (MARKET, market))
@@ -43,25 +43,25 @@ def bearer(token: str, market: str = "") -> tuple[tuple[str, str], ...]:
 
 
 def sort_by_precedence(roles: Collection[str]) -> tuple[Role, ...]:
-    """Return the known roles among these, in the order of PRECEDENCE."""
+    """Sort roles by PRECEDENCE, dropping any unknown ones."""
     return tuple(role for role in PRECEDENCE if role in roles)
 
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """The identity that a verified token carries. Times are seconds since the Unix epoch.
+    """The identity in a verified token. Times are in seconds since the Unix epoch.
 
     Attributes:
-        role: The role of this call. Until the edge has chosen it, the first of ``roles``.
+        role: The role for this request. Until the edge chooses one, it is the first of ``roles``.
         expires_s: When the token expires.
-        roles: All roles of the person, by precedence. By default, only ``role``.
-        markets: The markets that the token names, or ALL_MARKETS. Only the edge knows them.
-        device_id: The device that holds the token.
-        signed_in_s: When the person signed in on that device; 0 if unknown.
-        states_sign_in: Whether the token states that time (auth_time). If not, ``signed_in_s`` is when the token was
-            issued, which changes with each renewal.
-        is_visitor: Whether the caller has no token. Only the edge knows this.
-        is_key: Whether the token is the key of a program. Only the edge knows this.
+        roles: All of the person's roles, in order of precedence. Defaults to just ``role``.
+        markets: The markets that the token is scoped to, or ALL_MARKETS. Available only at the edge.
+        device_id: The device that the token was issued to.
+        signed_in_s: When the person signed in on that device, or 0 if unknown.
+        states_sign_in: Whether the token includes that time (auth_time). If not, ``signed_in_s`` is the token's issue
+            time, which changes with each renewal.
+        is_visitor: Whether the caller is anonymous (has no token). Available only at the edge.
+        is_key: Whether the token is an application's API key. Available only at the edge.
     """
 
     role: Role
@@ -83,14 +83,14 @@ class Caller:
 
     @property
     def principal(self) -> str:
-        """Return a string that identifies the caller, for example as a key of limits."""
+        """Return a string that identifies the caller, for use as a rate limit key, for example."""
         if not self._principal:
-            # Stored, because each call needs it several times, and the calls of a token share this object.
+            # Cached, because each request needs it several times and requests with the same token share this object.
             object.__setattr__(self, "_principal", pack((self.role, self.person_id)).hex())
         return self._principal
 
     def seconds_left(self) -> float:
-        """Return the seconds until the token expires; negative afterwards."""
+        """Return the seconds until the token expires, which is negative once it has expired."""
         return self.expires_s - time.time()
 
 
@@ -99,5 +99,5 @@ EDGE = Caller(Role.OPERATOR, "edge")
 
 
 def make_visitor(address: str) -> Caller:
-    """Return the caller without a token at an IP address. In the methods for visitors, it sees what researchers see."""
+    """Create an anonymous caller for an IP address. In methods open to visitors, it has a researcher's access."""
     return Caller(Role.RESEARCHER, f"(visitor {address})", markets=frozenset({ALL_MARKETS}), is_visitor=True)

@@ -31,10 +31,10 @@ from services.calls.contract import SERVICES
 
 # --- Rules (buf.validate) as comments
 
-# The longest line of a comment, in characters.
+# The maximum length of a generated comment line.
 MAX_LINE_LENGTH = 120
 RULES_FILE = validate_pb2.DESCRIPTOR.name
-# All rules are in extensions with this number.
+# All validation rules are extensions with this field number.
 RULES = validate_pb2.field.number
 # A path identifies a part of a file: a sequence of field numbers (from descriptor.proto) and list indexes.
 Path: TypeAlias = tuple[int, ...]
@@ -48,7 +48,7 @@ GROUP_OPTIONS = OneofDescriptorProto.OPTIONS_FIELD_NUMBER
 
 
 class Edit(NamedTuple):
-    """Replace the bytes from ``start`` to before ``end``."""
+    """A replacement for the bytes from ``start`` up to, but not including, ``end``."""
 
     start: int
     end: int
@@ -56,12 +56,12 @@ class Edit(NamedTuple):
 
 
 def replace_rules_with_comments(source: bytes, info: SourceCodeInfo, file: FileDescriptor) -> bytes:
-    """Return the text of a file with comments instead of rules. All else stays as it is.
+    """Replace the validation rules in a `.proto` file with comments, leaving everything else unchanged.
 
     Args:
-        source: The text of a `.proto` file.
-        info: Where protoc found each part of the file.
-        file: The descriptor of the file.
+        source: The file's contents.
+        info: The source locations reported by protoc.
+        file: The file's descriptor.
     """
     for edit in sorted(_Editor(source, info).edits(file), reverse=True):
         source = source[: edit.start] + edit.text + source[edit.end :]
@@ -75,7 +75,7 @@ class _Editor:
         self._byte_ranges = {tuple(location.path): self._to_byte_range(location.span) for location in info.location}
 
     def _to_byte_range(self, span: Sequence[int]) -> tuple[int, int]:
-        """Return the first byte of a span, and the byte after it. A single-line span omits its end line."""
+        """Convert a protoc span to a half-open byte range. A single-line span omits its end line."""
         start_line, start_column, *middle, end_column = span
         end_line = middle[0] if middle else start_line
         return self._line_starts[start_line] + start_column, self._line_starts[end_line] + end_column
@@ -103,12 +103,12 @@ class _Editor:
                 yield from self._field_edits(field_path, describe_field_rules(field))
 
     def _statement_edits(self, path: Path, sentences: Iterable[str]) -> Iterator[Edit]:
-        """Replace the rules of a message or oneof, which are statements of their own."""
+        """Yield edits that replace a message's or oneof's rules, which are standalone option statements."""
         for start, end in self._find_options(path, rules=True):
             yield Edit(start, end, self._format_comment(start, sentences).rstrip() + b"\n")
 
     def _field_edits(self, path: Path, sentences: Iterable[str]) -> Iterator[Edit]:
-        """Remove the rules in the brackets after a field, and describe them in a comment above the field."""
+        """Yield edits that remove the rules from a field's options and describe them in a comment above it."""
         start, _ = self._byte_ranges[path]
         yield Edit(start, start, self._format_comment(start, sentences))
 
@@ -121,7 +121,7 @@ class _Editor:
         yield Edit(declaration_end, end, brackets)
 
     def _find_options(self, path: Path, rules: bool) -> list[tuple[int, int]]:
-        """Return the byte ranges of the options under a path: the rules if ``rules`` is true, else the others."""
+        """Return the byte ranges of the rules under a path or, if ``rules`` is false, of its other options."""
         depth = len(path)
         return [
             byte_range
@@ -142,7 +142,7 @@ class _Editor:
 DESCRIPTOR_SET = "gig.binpb"
 PACKAGE = events_pb.DESCRIPTOR.package
 BUILT_IN = "google.protobuf"
-# What clients read: the services, the events of the change feed, and the details of errors.
+# The files that clients need: the services, the change feed's events and the error details.
 ROOTS = frozenset(service.file.name for service in SERVICES.values()) | {
     events_pb.DESCRIPTOR.name,
     "google/rpc/error_details.proto",
@@ -150,9 +150,9 @@ ROOTS = frozenset(service.file.name for service in SERVICES.values()) | {
 
 
 def build_contract_files() -> Mapping[str, bytes]:
-    """Return the content of each file by its path.
+    """Return the contents of the exported files, keyed by path.
 
-    Files of google.protobuf are only in the descriptor set, because every protobuf tool has them.
+    The google.protobuf files appear only in the descriptor set, because they ship with every protobuf tool.
     """
     files = _load_public_files()
     contents = {file.name: _read_source(file) for file in files if file.package != BUILT_IN}
@@ -166,7 +166,7 @@ def build_contract_files() -> Mapping[str, bytes]:
 
 
 def _load_public_files() -> list[FileDescriptorProto]:
-    """Return the descriptors that clients need, each after those that it imports."""
+    """Return the file descriptors that clients need, with dependencies first."""
     descriptors = resources.files(PACKAGE).joinpath("contract.binpb").read_bytes()
 
     needed = set(ROOTS)
@@ -179,7 +179,7 @@ def _load_public_files() -> list[FileDescriptorProto]:
 
 
 def _read_source(file: FileDescriptorProto) -> bytes:
-    """Return the text of a `.proto` file. It is installed beside the Python code that protoc made from it."""
+    """Return a `.proto` file's source for export. The original is installed next to its generated Python code."""
     source = resources.files(file.package).joinpath(file.name.rpartition("/")[2]).read_bytes()
     if file.package != PACKAGE:
         return source
@@ -195,9 +195,9 @@ def _read_source(file: FileDescriptorProto) -> bytes:
 
 
 def _build_language_options(file: FileDescriptorProto) -> dict[str, Any]:
-    """Return the options that the generators of Go and Java need.
+    """Return the file options that the Go and Java code generators need.
 
-    All files are one Go package, which imports nothing by its own path. It therefore works in any module.
+    All files form a single Go package that never imports its own path, so it works in any module.
     """
     words = file.name.rpartition("/")[2].removesuffix(".proto").split("_")
     return {

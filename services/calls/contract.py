@@ -66,12 +66,12 @@ SERVICES: Mapping[str, ServiceDescriptor] = {
 
 
 def get_method_path(method: MethodDescriptor) -> str:
-    """Return ``Service/Method``, the key of a method in tables."""
+    """Return ``Service/Method``, the key for a method in lookup tables."""
     return f"{method.containing_service.name}/{method.name}"
 
 
 def to_python_name(method: MethodDescriptor) -> str:
-    """Return the name of the Python function for a method: ``place_job`` for ``PlaceJob``."""
+    """Return a method's Python function name, such as ``place_job`` for ``PlaceJob``."""
     return re.sub(r"(?<!^)(?=[A-Z])", "_", method.name).lower()
 
 
@@ -81,5 +81,5 @@ METHODS: Mapping[str, MethodDescriptor] = {
 
 _LATITUDES = get_field_rules(courier_pb.LocationBatch.DESCRIPTOR.fields_by_name["latitudes"])
 assert _LATITUDES is not None, "the contract limits the length of every list"
-# The largest number of positions in a location batch.
+# The maximum number of positions in a location batch.
 MAX_BATCH: int = _LATITUDES.repeated.max_items

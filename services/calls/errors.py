@@ -25,18 +25,18 @@ log = logging.getLogger(__name__)
 DOMAIN = "gig-dispatch"
 DETAILS_KEY = "grpc-status-details-bin"
 RETRY_AFTER_S = 1
-# The most bytes for all violations in a status. Clients accept 8 KiB of metadata, which contains each violation twice:
-# in the text and in the details.
+# The byte budget for all violations in a status. Clients accept 8 KiB of metadata, and each violation appears in it
+# twice: in the message and in the details.
 MAX_VIOLATIONS_BYTES = 1_700
-# Bytes that each violation needs in addition to its field name and description.
+# The encoding overhead per violation, in bytes, on top of its field name and description.
 VIOLATION_OVERHEAD = 8
-# Bytes on the wire for the text of a status, which gRPC percent-encodes.
+# The maximum wire size of a status message, which gRPC percent-encodes.
 MAX_TEXT_BYTES = 2_000
-# Bytes on the wire for the description of one violation.
+# The maximum wire size of one violation's description.
 MAX_DESCRIPTION_BYTES = 1_000
-# Bytes on the wire for a field name, or for a key or value of an error's metadata.
+# The maximum wire size of a field name, or of a key or value in an error's metadata.
 MAX_NAME_BYTES = 300
-# Bytes for the whole status, which base64 makes a third larger.
+# The maximum size of a whole status before base64 encoding, which adds a third.
 MAX_STATUS_BYTES = 4_000
 MAX_RETRY_S = 3600.0
 
@@ -74,13 +74,13 @@ _CODES: dict[type[errors.DispatchError], grpc.StatusCode] = require_exhaustive(
 
 
 def to_status(error: errors.DispatchError) -> status_pb2.Status:
-    """Return the status of an error."""
+    """Convert a DispatchError to a gRPC status."""
     if isinstance(error, errors.PolicyError) and error.violations:
         violations = ((f"policy.{field}", description) for field, description in error.violations)
         return invalid_argument(violations, "the policy has invalid fields", error.reason)
 
     if isinstance(error, errors.ZonesInvalid) and error.violations:
-        # Only the first violation names the field, and each is shortened, so that all of them fit.
+        # To fit all violations, truncate each one and include the field name only in the first.
         bytes_each = MAX_VIOLATIONS_BYTES // len(error.violations) - VIOLATION_OVERHEAD - 1
         zone_violations = (
             ("" if index else error.field, _sanitize(description, bytes_each))
@@ -106,7 +106,7 @@ def to_status(error: errors.DispatchError) -> status_pb2.Status:
 
 
 def retry_after(seconds: float) -> error_details_pb2.RetryInfo:
-    """Return RetryInfo with a delay of at most an hour. An invalid value of ``seconds`` becomes an hour."""
+    """Return RetryInfo with a delay capped at one hour. Non-positive and NaN values also become one hour."""
     delay = Duration()
     delay_s = seconds if 0.0 < seconds < MAX_RETRY_S else MAX_RETRY_S
     delay.FromNanoseconds(round(delay_s * 1e9))
@@ -114,7 +114,7 @@ def retry_after(seconds: float) -> error_details_pb2.RetryInfo:
 
 
 def failure_to_status(path: str, error: Exception) -> status_pb2.Status:
-    """Return the status of a call or page that ends with any error. ``path``: the call's name in the log."""
+    """Convert any exception from an RPC or page to a status. ``path`` identifies the request in log messages."""
     if isinstance(error, FailedCall):
         return error.status
     if isinstance(error, errors.DispatchError):
@@ -123,9 +123,9 @@ def failure_to_status(path: str, error: Exception) -> status_pb2.Status:
 
 
 def report_unexpected(path: str, error: Exception) -> status_pb2.Status:
-    """Return the status of an unexpected error, and log where it happened under an incident number.
+    """Log an unexpected error's traceback under an incident ID, and return its status.
 
-    The text of the error is neither logged nor sent, because it may quote what people wrote.
+    The exception message is neither logged nor sent, because it may contain user input.
     """
     if isinstance(error, DATABASE_ERRORS):
         return to_status(errors.MarketUnavailable("DATABASE_AWAY", "the database does not respond: try again"))
@@ -137,13 +137,13 @@ def report_unexpected(path: str, error: Exception) -> status_pb2.Status:
 
 
 def too_large(size: int, max_bytes: int) -> status_pb2.Status:
-    """Return the status of a call whose response is too large to send. Both sizes are bytes."""
+    """Return the status for a response that is too large to send. Both sizes are in bytes."""
     text = f"the response has {size:,} bytes, and at most {max_bytes:,} can be sent: ask for fewer items"
     return with_reason(grpc.StatusCode.RESOURCE_EXHAUSTED, "ANSWER_TOO_LARGE", text)
 
 
 def with_reason(code: grpc.StatusCode, reason: str, message: str) -> status_pb2.Status:
-    """Return a status whose only detail is its reason."""
+    """Return a status whose only detail is an ErrorInfo with the reason code."""
     return build_status(code, message, [error_details_pb2.ErrorInfo(reason=reason, domain=DOMAIN)])
 
 
@@ -163,7 +163,7 @@ def invalid_argument(
 
 
 def _truncate_violations(fields: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
-    """Return the violations that fit into the metadata of a call, and a last one that counts the others."""
+    """Keep the violations that fit in the RPC's metadata, adding a final one that counts any that were dropped."""
     violations = [
         (_sanitize(field, MAX_NAME_BYTES), _sanitize(description, MAX_DESCRIPTION_BYTES))
         for field, description in fields
@@ -178,10 +178,10 @@ def _truncate_violations(fields: Iterable[tuple[str, str]]) -> list[tuple[str, s
 
 
 def build_status(code: grpc.StatusCode, message: str, details: Iterable[Message]) -> status_pb2.Status:
-    """Return a status that every client can receive.
+    """Build a status that any client can receive.
 
-    It is valid UTF-8 without control characters, and small enough for trailing metadata. The last details are dropped
-    if they do not fit.
+    The status is valid UTF-8 without control characters, and small enough for trailing metadata. Details that do not
+    fit are dropped from the end.
     """
     text = _sanitize(message, MAX_TEXT_BYTES)
     bytes_left = MAX_STATUS_BYTES - len(text.encode())
@@ -199,10 +199,10 @@ def build_status(code: grpc.StatusCode, message: str, details: Iterable[Message]
 
 
 def _sanitize(value: object, max_bytes: int) -> str:
-    """Return the value as text that protobuf and gRPC accept, cut to ``max_bytes`` bytes on the wire.
+    """Convert a value to a string that protobuf and gRPC accept, truncated to ``max_bytes`` on the wire.
 
-    It has no lone surrogates and no control characters. gRPC percent-encodes "%" and each non-ASCII byte, so each of
-    these counts as three bytes.
+    Lone surrogates and control characters are replaced. gRPC percent-encodes "%" and non-ASCII bytes, so each of those
+    counts as three bytes.
     """
     text = str(value)[: max_bytes + 1].encode("utf-8", "replace").decode()
     if not text.isprintable():
@@ -231,7 +231,7 @@ CODES_BY_NUMBER = {code.value[0]: code for code in grpc.StatusCode}
 
 
 class FailedCall(Exception):
-    """A call ends with ``status``."""
+    """An RPC failed with ``status``."""
 
     def __init__(self, status: status_pb2.Status) -> None:
         super().__init__(status.message)
@@ -239,13 +239,13 @@ class FailedCall(Exception):
 
 
 async def abort(context: grpc.aio.ServicerContext[Any, Any], failure: status_pb2.Status) -> None:
-    """End the call with the status and its details.
+    """Abort the RPC with a status and its details.
 
-    Never returns. Raises AbortError, or CancelledError if the client has disconnected or does not read.
+    Never returns. Raises AbortError, or CancelledError if the client has disconnected or stopped reading.
     """
     trailing = ((DETAILS_KEY, failure.SerializeToString()),)
     try:
         await context.abort(CODES_BY_NUMBER[failure.code], failure.message, trailing)
     except grpc.aio.InternalError as error:
-        # gRPC would report any other exception as an error of the server.
+        # gRPC would report any other exception as a server error.
         raise asyncio.CancelledError("the call has ended") from error

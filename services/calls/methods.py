@@ -21,13 +21,13 @@ from services.calls.contract import METHODS, get_method_path
 
 
 class Method:
-    """A method of the contract.
+    """An API method and its options.
 
     Attributes:
         path: Service/Method.
-        access: Who may call it about whom.
-        serving: The options that say how the edge treats its calls, such as their cost and their bulkhead.
-        uses_capacity: Whether calls count towards the capacity of the server. Streams have a separate limit.
+        access: Who may call the method, and for whose data.
+        serving: The options that control how the edge handles requests, such as their cost and bulkhead.
+        uses_capacity: Whether requests count towards the server's capacity. Streams have a separate limit.
     """
 
     def __init__(self, descriptor: MethodDescriptor) -> None:
@@ -42,7 +42,7 @@ class Method:
         self.uses_capacity = not (self.is_stream or self.serving.finishes_work)
 
     def get_bulkhead(self, role: Role) -> str:
-        """Return the name of the queue in which calls of a role wait, or an empty string."""
+        """Return the name of the bulkhead (queue) for this role's requests, or an empty string if there is none."""
         if role == Role.COURIER and self.serving.couriers_bulkhead:
             return self.serving.couriers_bulkhead
         return self.serving.bulkhead
@@ -67,10 +67,10 @@ METHOD_TABLE: Mapping[str, Method] = require_exhaustive(
     METHODS,
     "methods with the option `access`",
 )
-# The cost and the bulkhead of a search also apply to each address in a request of another method.
+# The search's cost and bulkhead also apply to each address in requests to other methods.
 SEARCH = METHOD_TABLE["JobService/SearchAddresses"].serving
 
 
 def get_access_rule(path: str) -> Rule:
-    """Return the access rule of a method (Service/Method). Raises KeyError."""
+    """Return the access rule for a "Service/Method" path, raising KeyError if it is unknown."""
     return METHOD_TABLE[path].access

@@ -28,7 +28,7 @@ from services.calls.worker import CourierConnection, MarketCalls, Outbox
 TRACEPARENT = "traceparent"
 INTERNAL = grpc.StatusCode.INTERNAL.value[0]
 CANCELLED = grpc.StatusCode.CANCELLED.value[0]
-# Statuses that mean an error of the server. Spans with any other status count as successful, as OpenTelemetry defines.
+# Statuses that indicate a server error. Following OpenTelemetry's conventions, no other status marks a span as failed.
 SERVER_ERRORS = frozenset(
     code.value[0]
     for code in (
@@ -45,7 +45,7 @@ _FORMAT = TraceContextTextMapPropagator()
 
 @cache
 def _get_provider() -> TracerProvider:
-    """Return the provider that exports the spans of this process. It flushes the last spans when the process ends."""
+    """Return this process's tracer provider, which flushes any remaining spans on exit."""
     is_named = "OTEL_SERVICE_NAME" in os.environ or SERVICE_NAME in os.environ.get("OTEL_RESOURCE_ATTRIBUTES", "")
     provider = TracerProvider(resource=Resource.create({} if is_named else {SERVICE_NAME: "gig-dispatch"}))
     provider.add_span_processor(BatchSpanProcessor(OTLPSpanExporter()))
@@ -53,14 +53,14 @@ def _get_provider() -> TracerProvider:
 
 
 def get_tracer(component: str) -> Tracer:
-    """Return the tracer of a component: "edge" or "worker"."""
+    """Return the tracer for a component, either "edge" or "worker"."""
     return _get_provider().get_tracer(f"gig.{component}")
 
 
 class TracedWorker:
-    """Records a span for each call, as a child of the caller's span. Implements services.calls.worker.MarketCalls.
+    """Records a span for each RPC, as a child of the caller's span. Implements services.calls.worker.MarketCalls.
 
-    The span of a courier's stream ends when the stream has begun.
+    For a courier's stream, the span ends as soon as the stream is open.
     """
 
     def __init__(self, market_calls: MarketCalls, tracer: Tracer, market_id: str = "") -> None:
@@ -108,8 +108,8 @@ class TracedWorker:
 
 
 def _to_status_code(error: BaseException) -> int:
-    """Return the gRPC status that the caller gets."""
-    if not isinstance(error, Exception):  # the caller has given up, or the edge sends the call again
+    """Return the gRPC status code that the caller receives."""
+    if not isinstance(error, Exception):  # the caller gave up, or the edge is retrying the request
         return CANCELLED
     if isinstance(error, errors.FailedCall):
         return int(error.status.code)

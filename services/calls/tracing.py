@@ -10,17 +10,17 @@ from services.runtime.extras import install_advice
 
 log = logging.getLogger(__name__)
 
-# Variables of OpenTelemetry that name a collector.
+# The OpenTelemetry environment variables that configure a collector.
 ENDPOINTS = ("OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
 
 
 def add_tracing(market_calls: MarketCalls, component: str, market_id: str = "") -> MarketCalls:
-    """Wrap ``market_calls`` so that each call records a span. Without a configured collector, return it unchanged.
+    """Wrap ``market_calls`` to record a span for each RPC, or return it unchanged if no collector is configured.
 
     Args:
-        market_calls: Carries out the calls: the router at an edge, or the handler of a market at a worker.
-        component: "edge" or "worker". It names the tracer that records the spans.
-        market_id: The market of all calls, if there is only one.
+        market_calls: The RPC handler: the router at an edge, or a market's handler at a worker.
+        component: "edge" or "worker", which determines the tracer's name.
+        market_id: The market to record on every span, if the handler serves only one.
     """
     if not any(os.environ.get(name) for name in ENDPOINTS):
         return market_calls

@@ -19,27 +19,27 @@ from gig.v1 import tracking_pb2 as tracking_pb
 from services.calls.call import Call
 from services.calls.errors import FailedCall
 
-# The methods that edges call for themselves, with the classes of their requests. The contract does not offer them.
+# The edge's internal methods and their request classes. They are not part of the public API.
 SESSION = "Edge/Session"
 TRACK = "Edge/Track"
 EDGE_REQUESTS: Mapping[str, type[Message]] = {SESSION: bus_pb.SessionRequest, TRACK: tracking_pb.TrackingRequest}
 
 
 class Outbox(Protocol):
-    """The edge's end of a courier's stream. It queues messages for the courier and never waits."""
+    """The edge's end of a courier's stream. It queues messages for the courier and never blocks."""
 
     def send(self, message: courier_pb.ConnectResponse) -> None:
-        """Queue a message. If too many messages wait, the stream ends, and the app can resume it."""
+        """Queue a message. If the queue overflows, the stream is closed and the app can resume it."""
 
     def end(self, reason: DispatchError | FailedCall | None = None) -> None:
-        """End the stream at once with the error ``reason``, or without one after the queued messages."""
+        """Close the stream immediately with the error ``reason`` or, if it is None, after the queued messages."""
 
 
 class ClosedOutbox:
-    """Replaces the outbox of a closed connection, and drops all messages.
+    """A stand-in for a closed connection's outbox that discards all messages.
 
-    A connection and its outbox refer to each other. Without the replacement, both would stay in memory with the
-    courier's session until the next full garbage collection.
+    A connection and its outbox form a reference cycle. Unless it is broken, both stay in memory, along with the
+    courier's session, until the next full garbage collection.
     """
 
     def send(self, message: courier_pb.ConnectResponse) -> None:
@@ -50,32 +50,32 @@ class ClosedOutbox:
 
 
 class CourierConnection(Protocol):
-    """The worker's end of a courier's stream. The edge passes valid messages, one after another."""
+    """The worker's end of a courier's stream. The edge passes it validated messages, one at a time."""
 
     async def welcome(self) -> None:
         """Send the courier's state, then the messages that the courier has missed."""
 
     async def handle(self, message: courier_pb.ConnectRequest) -> None:
-        """Carry out a message and acknowledge it."""
+        """Process a message and acknowledge it."""
 
     def refuse(self, number: int, status: status_pb2.Status) -> None:
-        """Refuse the message with this number, which the edge did not accept. 0: the message has no valid number."""
+        """Reject a message that the edge did not accept. ``number`` is 0 if the message has no valid number."""
 
     def finish(self) -> None:
-        """End the stream after the queued messages, because the app sends no more."""
+        """Close the stream after the queued messages, because the app has finished sending."""
 
     def close(self) -> None:
-        """Release the courier's stream, because the connection has ended. May be called twice."""
+        """Release the courier's stream after the connection has closed. This is safe to call more than once."""
 
 
 class MarketCalls(Protocol):
-    """Carries out calls on a market. Responses are encoded messages. Every method may raise a DispatchError."""
+    """Executes RPCs against a market and returns serialised responses. Any method may raise a DispatchError."""
 
     async def respond(self, call: Call[Any]) -> bytes:
-        """Carry out a call with one response."""
+        """Execute a unary RPC."""
 
     def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        """Carry out a call with a stream of responses."""
+        """Execute a server-streaming RPC."""
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> CourierConnection:
-        """Open a courier's stream. It takes over from an earlier connection of the same courier."""
+        """Open a courier's stream, taking over from any earlier connection by the same courier."""

@@ -19,7 +19,7 @@ from services.cli import options
 from services.cli.failures import FAILED, USAGE, fail
 from services.runtime.settings import Settings
 
-# Wall seconds until a call without a response fails.
+# The default RPC timeout, in wall-clock seconds.
 CALL_TIMEOUT_S = 10.0
 
 Operator = Annotated[
@@ -42,7 +42,7 @@ Token = Annotated[
     ),
 ]
 
-# The option that sets a field of a request, and all fields below it.
+# Maps each request field to the option that sets it. Nested fields map to the same option as their parent.
 OPTIONS_BY_FIELD = {
     "reason": "--reason",
     "reference": "--reference",
@@ -68,14 +68,14 @@ def to_command_terms(error: str) -> str:
             return field
         return OPTIONS_BY_FIELD[max(prefixes, key=len)]
 
-    # A field path stands before a colon, at the start of the message or of a clause.
+    # A field path appears before a colon, at the start of the message or of a clause.
     error = re.sub(r"(?:^|(?<=[:;] ))[a-z][\w.\[\]]*(?=: )", to_option, error)
     return re.sub(r"^gig-market: (.*) in the metadata", r"--market: \1", error)
 
 
 @dataclass(frozen=True, slots=True)
 class RunningServer:
-    """A running server, and who calls it. The fields are the options of ``with_server``."""
+    """The connection settings and caller identity for a running server. ``with_server`` exposes them as options."""
 
     settings: Settings
     operator: Operator = ""
@@ -92,26 +92,26 @@ class RunningServer:
         names_options: bool = True,
         timeout_s: float = CALL_TIMEOUT_S,
     ) -> Iterator[OperatorClient]:
-        """Yield a client of the server. A failed call ends the command.
+        """Yield an API client for the server. If an RPC fails, exit with an error message.
 
         Args:
-            role: The caller's role. By default that of the token, or operator.
-            changes: Whether the command changes the market, so that the user must say who they are.
-            names_options: Whether errors name options in place of the request's fields.
-            timeout_s: Wall seconds until a call without a response fails.
+            role: The role to act as. Defaults to the token's role, or to operator.
+            changes: Whether the command modifies the market, in which case the user must identify themselves.
+            names_options: Whether to replace request field names with option names in error messages.
+            timeout_s: The RPC timeout, in wall-clock seconds.
         """
         if changes and not self.operator and not self.token:
             fail("--operator is required: give your id, or set --token", USAGE)
 
         if self.token:
-            # A token says who calls, so the id may be empty.
+            # The token identifies the caller, so the ID may be empty.
             person_id = self.operator
             token: str | Callable[[], str] = self.token
         else:
             person_id = self.operator or getpass.getuser()
             token = self._build_signer(role or Role.OPERATOR, person_id)
 
-        # Do not retry, so that the command fails at once if no server responds.
+        # Disable retries, so that the command fails immediately if the server is unreachable.
         retries = Retries(limit_s=timeout_s, codes=frozenset())
         target = self.target or self.settings.target
         server = Server(target, self.settings.named_market, tls=self.tls_ca or False, retries=retries, role=role or "")
@@ -120,7 +120,7 @@ class RunningServer:
             with OperatorClient(server, person_id, token) as client:
                 yield client
         except Unavailable as error:
-            if error.reason:  # the server itself has answered
+            if error.reason:  # the error came from the server itself, so it is reachable
                 fail(error.message, FAILED)
             fail(f"no server responds at {target}: run gig serve, or set --target or GIG_TARGET ({error})", FAILED)
         except NotAuthenticated as error:
@@ -131,13 +131,13 @@ class RunningServer:
 
     def _build_signer(self, role: Role, person_id: str) -> Callable[[], str]:
         """Return a function that signs a token with the development key."""
-        # Imported late, so that calls with --token do not load the libraries for keys.
+        # Imported lazily, so that commands run with --token do not load the cryptography libraries.
         from services.cli.server.token import load_issuer
 
         return partial(load_issuer(None, self.settings).token, role, person_id, CALL_TIMEOUT_S, [ALL_MARKETS])
 
     def _describe_token_origin(self) -> str:
-        """Return where the refused token came from, and how to use another one."""
+        """Describe where the rejected token came from, so that the user can supply a different one."""
         if self.token:
             return "the token came from --token or GIG_TOKEN"
         origin = f"the token was signed with the development key in {self.settings.data_dir}"
@@ -145,7 +145,7 @@ class RunningServer:
 
 
 def with_server(command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the options that find and call a server, in place of its parameter ``server``."""
+    """Decorate a command, replacing its ``server`` parameter with the options for connecting to a server."""
     texts = {"market": "Market ID, if the server has several markets."}
     with_settings = options.with_settings("data_dir", "market", texts=texts, without_default=("market",))
     return with_settings(options.with_options("server", RunningServer, command))

@@ -19,7 +19,7 @@ INTERRUPTED = 130
 
 @contextmanager
 def exit_on_error(*failures: type[Exception]) -> Iterator[None]:
-    """End the command with a message and an exit code on an error that users can fix, or one of ``failures``."""
+    """Turn user-fixable errors, and any exception in ``failures``, into an error message and an exit code."""
     try:
         yield
     except (typer.Exit, typer.Abort):
@@ -73,7 +73,7 @@ def _explain_error(error: Exception) -> tuple[str, int] | None:
     if isinstance(error, failures):
         return str(error), FAILED
 
-    if isinstance(error, BrokenPipeError):  # the reader of the output has ended, as in `gig config | head`
+    if isinstance(error, BrokenPipeError):  # the reader closed the pipe, as in `gig config | head`
         return None
     if isinstance(error, asyncpg.ClientConfigurationError):
         return f"database_url: {error}", USAGE
@@ -91,11 +91,11 @@ def _explain_error(error: Exception) -> tuple[str, int] | None:
 
 
 def report_violations(first_violations: Iterable[str], count: int, noun: str) -> None:
-    """Print the first violations of a check, and fail the command if there are any.
+    """Print the first violations found by a check, and exit with an error if there were any.
 
     Args:
-        first_violations: The sentences to print.
-        count: The number of all violations.
+        first_violations: The messages to print.
+        count: The total number of violations.
         noun: The words that follow the count in the error message, such as "amounts are wrong".
     """
     for sentence in first_violations:
@@ -105,11 +105,11 @@ def report_violations(first_violations: Iterable[str], count: int, noun: str) ->
 
 
 def warn(text: str) -> None:
-    """Print a warning. The command goes on."""
+    """Print a warning to standard error without exiting."""
     typer.secho(f"gig: {text}", err=True, fg=typer.colors.YELLOW)
 
 
 def fail(text: str, code: int) -> NoReturn:
-    """End the command with this message and exit code."""
+    """Print an error message to standard error and exit with the given code."""
     typer.secho(f"gig: {text}", err=True, fg=typer.colors.RED)
     raise typer.Exit(code)

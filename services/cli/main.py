@@ -22,7 +22,7 @@ from services.runtime.extras import install_advice
 
 # --- Missing extras
 
-# Import names of the libraries in the extra research. Replays, experiments, trace files, load and benchmarks need them.
+# Import names of the `research` extra's libraries, used by replays, experiments, traces, load tests and benchmarks.
 RESEARCH = frozenset(
     {
         "cloudpickle",
@@ -44,7 +44,7 @@ EXTRAS = {"rattler": "postgres", "ray": "ray"} | dict.fromkeys(RESEARCH, "resear
 
 @contextmanager
 def exit_on_missing_extra() -> Iterator[None]:
-    """End the command with a message if it imports a library of an extra that is not installed."""
+    """Exit with installation advice if the block imports a library from an extra that is not installed."""
     try:
         yield
     except ModuleNotFoundError as error:
@@ -54,12 +54,12 @@ def exit_on_missing_extra() -> Iterator[None]:
         fail(f"this command needs {error.name}, which is not installed. {install_advice(extra)}", FAILED)
 
 
-# --- The commands
+# --- Commands
 
-# Entry points of this group add commands. The top-level package of such a command may hold COMMAND_HELP, a dictionary
-# from the command's name to its line in the list of commands.
+# The entry point group for additional commands. A command's top-level package may define COMMAND_HELP, a dictionary
+# that maps the command's name to its one-line summary in `gig --help`.
 GROUP = "gig.commands"
-# The commands of this layer: the import path of each, and its help text in the list of commands.
+# This layer's built-in commands, each with its import path and its one-line summary for `gig --help`.
 COMMANDS = {
     "init": ("services.cli.server.init:init", "Set up a new market with prices, pay rates and a map."),
     "serve": ("services.cli.server.serve:serve", "Run the server, including its web pages and database."),
@@ -91,7 +91,7 @@ COMMANDS = {
     "travel": ("services.cli.data.travel:travel_app", "Fit travel times and prepare road networks."),
     "zones": ("services.cli.operate.zones:zones_app", "Validate and repair GeoJSON zone files."),
 }
-# The sections of `gig --help`: a heading for each audience, and its commands. The rest follow under OTHER_READERS.
+# The sections of `gig --help`, one per audience. Any remaining commands are listed under OTHER_READERS.
 READERS = {
     "For operators": ("demo", "init", "invite", "job", "courier", "month", "policy", "zones", "report", "call"),
     "For administrators": (
@@ -132,7 +132,7 @@ Dispatch for on-demand work. Start with `gig demo`, `gig init` or `gig replay`.
 
 
 class LazyCommand(TyperCommand):
-    """A command that is not imported yet, with its help text for the list of commands."""
+    """A placeholder for a command that has not been imported yet. It provides the summary for `gig --help`."""
 
     def __init__(self, entry: EntryPoint, summary: str) -> None:
         super().__init__(entry.name, help=summary)
@@ -141,7 +141,7 @@ class LazyCommand(TyperCommand):
     def load(self) -> Any:
         """Import and return the command, which may be a group."""
         parent = typer.Typer(add_completion=False, rich_markup_mode="markdown")
-        parent.callback()(lambda: None)  # with a callback, Typer makes a group even for a single command
+        parent.callback()(lambda: None)  # a callback forces Typer to create a group, even for a single command
 
         target = self._entry.load()
         if isinstance(target, typer.Typer):
@@ -154,7 +154,7 @@ class LazyCommand(TyperCommand):
 
 
 class Commands(TyperGroup):
-    """The group of all commands, which loads each one when it is needed."""
+    """The top-level command group, which imports each subcommand on demand."""
 
     def __init__(self, **attributes: Any) -> None:
         super().__init__(**attributes)
@@ -167,7 +167,7 @@ class Commands(TyperGroup):
         return command
 
     def format_help(self, _ctx: Any, formatter: Any) -> None:
-        """Write the list of commands without importing them, on one screen."""
+        """Write a one-screen list of the commands without importing them."""
         summaries = {name: command.help for name, command in _find_commands().items()}
         others = sorted(set(summaries).difference(*READERS.values()))
 
@@ -182,7 +182,7 @@ class Commands(TyperGroup):
             try:
                 return super().invoke(ctx)
             except typer.BadParameter as error:
-                error.message = error.message.removeprefix("Value error, ")  # from Pydantic, which Typer uses
+                error.message = error.message.removeprefix("Value error, ")  # prefix added by Pydantic validation
                 raise
             except UnicodeEncodeError as error:
                 if error.encoding != "utf-8":

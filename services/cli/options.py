@@ -38,15 +38,15 @@ TlsCa = Annotated[
 Json = Annotated[bool, typer.Option("--json", help="Print only a single JSON object to standard output.")]
 Reason = Annotated[str, typer.Option(help="Reason for the change, visible to the people affected.")]
 Preview = Annotated[bool, typer.Option("--preview", help="Show what would happen without changing anything.")]
-# Settings of a connection to NATS.
+# NATS connection settings.
 NATS = ("nats", "nats_credentials", "nats_ca", "nats_certificate", "nats_key")
-# Settings that say where the other processes of a cluster find this one.
+# Settings that other cluster processes use to find this one.
 DISCOVERY = ("process_name", "advertised_host")
-# Settings that decide what needs an operator's attention.
+# Thresholds for the operators' attention list.
 ATTENTION = ("long_wait_seconds", "late_seconds", "review_warning_hours")
-# The help text of http_address for processes that have no web pages.
+# Help text for http_address in processes that do not serve web pages.
 STATUS_ADDRESS = {"http_address": "Listen address for metrics and health checks (host:port)."}
-# Settings of these types get an option of the same type. A tuple gets a repeatable option, and other types a string.
+# Settings of these types keep their type as options. Tuples become repeatable options, and all others become strings.
 PLAIN_TYPES = (int, float, bool, Path, Path | None)
 
 
@@ -56,16 +56,16 @@ def with_settings(
     texts: Mapping[str, str] = MappingProxyType({}),
     without_default: Collection[str] = (),
 ) -> Callable[[Callable[..., object]], Callable[..., None]]:
-    """Give a command the option --config and one option for each of these settings.
+    """Return a decorator that adds --config and an option for each named setting to a command.
 
-    The command must have a parameter ``settings``. On the command line, the options take its place. The command gets
-    the settings from these options, the environment and the file. It may be a coroutine function.
+    The options replace the command's ``settings`` parameter, which receives the settings resolved from the options, the
+    environment and the config file. The command may be a coroutine function.
 
     Args:
-        *names: The settings that get an option.
+        *names: The settings to expose as options.
         kind: The settings class.
-        texts: Help for settings that mean something else here than for `gig serve`.
-        without_default: Settings whose default does not apply here.
+        texts: Help text overrides, for settings whose meaning differs from that in `gig serve`.
+        without_default: Settings whose default does not apply to this command, and so is hidden from the help.
     """
 
     def decorate(command: Callable[..., object]) -> Callable[..., None]:
@@ -103,17 +103,17 @@ def with_settings(
 
 
 def with_stored_log(*extra_settings: str) -> Callable[[Callable[..., object]], Callable[..., None]]:
-    """Give a command the options for the settings that identify the log of a market, and for ``extra_settings``."""
+    """Return a decorator that adds the options for locating a market's log, plus any ``extra_settings``."""
     texts = {"market": "Market ID.", "roads": "Not required, because a log can be read without its road network."}
     return with_settings("database_url", "data_dir", "market", *extra_settings, texts=texts)
 
 
 def with_options(name: str, factory: Callable[..., object], command: Callable[..., None]) -> Callable[..., None]:
-    """Give a command the options of a factory, and pass it the object that the factory builds from them.
+    """Wrap a command so that it accepts a factory's parameters as options and receives the factory's result.
 
     Args:
-        name: The command's parameter that receives the object. It does not become an option.
-        factory: Builds the object. Each of its parameters becomes an option or argument.
+        name: The command parameter that receives the result. It is not exposed as an option.
+        factory: A callable whose parameters each become an option or argument.
         command: The command to wrap.
     """
     own_parameters = dict(inspect.signature(command, eval_str=True).parameters)
@@ -134,13 +134,13 @@ def with_options(name: str, factory: Callable[..., object], command: Callable[..
 
 
 def _build_option(name: str, settings_class: type[Settings], help_text: str | None, *, has_default: bool) -> Any:
-    """Return the annotation from which Typer builds the option for a setting.
+    """Build the Typer annotation for a setting's option.
 
     Args:
-        name: The name of the setting.
-        settings_class: The class that declares it.
-        help_text: The option's help. None for the setting's own description.
-        has_default: Whether the help shows the setting's default.
+        name: The setting's name.
+        settings_class: The class that declares the setting.
+        help_text: The option's help text, or None to use the setting's description.
+        has_default: Whether to show the setting's default in the help.
     """
     field = settings_class.model_fields[name]
     option_type: Any = field.annotation if field.annotation in PLAIN_TYPES else str
@@ -159,12 +159,12 @@ def _build_option(name: str, settings_class: type[Settings], help_text: str | No
 
 
 def parse_time_option(option: str, text: str | None, zone: Callable[[], tzinfo] | None = None) -> datetime | None:
-    """Return the time that an option gives, or None if it is not set. Exits with code 2 for an invalid time.
+    """Parse an option as a timezone-aware datetime, or return None if it is unset. Exit with code 2 if it is invalid.
 
     Args:
-        option: The name of the option, for error messages.
-        text: Its value, in ISO 8601.
-        zone: Finds the time zone of a time without an offset. Without it, such a time is invalid.
+        option: The option's name, for error messages.
+        text: The option's value, in ISO 8601 format.
+        zone: Returns the time zone for values without a UTC offset. If omitted, such values are rejected.
     """
     if text is None:
         return None

@@ -15,7 +15,7 @@ from rich.table import Table
 
 
 def get_program_name() -> str:
-    """Return how the user can run this program again in any folder: by its name, or by its path."""
+    """Return a command that runs this program from any directory: its name if it is on PATH, otherwise its path."""
     program = Path(sys.argv[0]).absolute()
     if program.name == "gig" and shutil.which("gig") != str(program):
         return shlex.quote(str(program))
@@ -23,9 +23,9 @@ def get_program_name() -> str:
 
 
 def print_table(table: Table, rows: Iterable[Iterable[object]] = ()) -> None:
-    """Print a table after adding ``rows``, and wrap long values, which Rich would cut off.
+    """Add ``rows`` to a table and print it, wrapping long values that Rich would otherwise truncate.
 
-    Text is printed as it is, without Rich's markup: it can come from clients and couriers.
+    Rich markup is disabled, because the text can come from clients and couriers.
     """
     for row in rows:
         table.add_row(*map(str, row))
@@ -34,13 +34,13 @@ def print_table(table: Table, rows: Iterable[Iterable[object]] = ()) -> None:
     Console(markup=False, emoji=False).print(table)
 
 
-# Events between two updates of the bar.
+# The number of events between progress bar updates.
 UPDATE_EVERY = 1_000
 
 
 @contextmanager
 def show_progress(text: str, total: int | None = None, every: int = UPDATE_EVERY) -> Iterator[Callable[[int], None]]:
-    """Show a bar until the block ends. Yield a function that takes the number of events done so far."""
+    """Show a progress bar while the block runs. Yield a callback that takes the number of events processed so far."""
     with Progress(console=Console(stderr=True), transient=True) as bar:
         task = bar.add_task(text, total=total)
 

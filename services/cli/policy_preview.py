@@ -14,7 +14,7 @@ ASSUMPTION = (
     "These are short-run effects, because everyone works exactly as before. "
     "They may not last once couriers and clients respond to the new prices."
 )
-# How many of the largest losses are printed, and how many of the largest gains.
+# Maximum number of losses to print, and likewise of gains. The largest are shown.
 MAX_PRINTED = 5
 # An hourly rate is meaningless for less work than this.
 MIN_WORKED_S = 60

@@ -23,13 +23,13 @@ from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError
 from services.runtime.settings import Settings
 
 CONNECT_TIMEOUT_S = 10.0
-# Reads the events of a stored log: all of them, or only those that a command needs.
+# Reads a stored log's events, either all of them or only those that a command needs.
 Read = Callable[[LogReader], AsyncIterator[events_pb.Event]]
 
 
 @contextmanager
 def run_database(dsn: str, settings: Settings) -> Iterator[str]:
-    """Yield ``dsn``, or else the URL of an embedded database that runs for this command only."""
+    """Yield ``dsn`` if it is set. Otherwise, run the embedded database for the duration and yield its URL."""
     if dsn:
         yield dsn
         return
@@ -44,7 +44,7 @@ def run_database(dsn: str, settings: Settings) -> Iterator[str]:
 
 @asynccontextmanager
 async def open_database(dsn: str, settings: Settings, size: int) -> AsyncIterator[asyncpg.Pool]:
-    """Connect to the database of ``run_database``, and migrate it."""
+    """Yield a connection pool for the database from ``run_database``, after applying any migrations."""
     with run_database(dsn, settings) as url:
         pool = await open_pool(url, size)
         try:
@@ -54,7 +54,7 @@ async def open_database(dsn: str, settings: Settings, size: int) -> AsyncIterato
 
 
 async def find_stored_database(settings: Settings) -> str:
-    """Return the URL of the server's database, or an empty string for an embedded one that does not run.
+    """Return the server's database URL, or an empty string if it uses an embedded database that is not running.
 
     Raises EmbeddedPostgresError if there is no database.
     """
@@ -68,13 +68,13 @@ async def find_stored_database(settings: Settings) -> str:
 
 @asynccontextmanager
 async def open_stored_log(settings: Settings) -> AsyncIterator[LogStore]:
-    """Open the market's log with one connection.
+    """Open the market's log over a single connection.
 
-    If no database runs, an embedded one runs for this command only.
+    If the embedded database is not running, it is started for the duration of the command.
 
     Raises:
         EmbeddedPostgresError: There is no log.
-        SettingsError: The settings name several markets.
+        SettingsError: The settings specify more than one market.
     """
     market_id = settings.only_market
     async with open_database(await find_stored_database(settings), settings, size=1) as pool:
@@ -83,15 +83,15 @@ async def open_stored_log(settings: Settings) -> AsyncIterator[LogStore]:
 
 @asynccontextmanager
 async def open_log_as_of_now(settings: Settings) -> AsyncIterator[LogReader]:
-    """Open the market's log as of now. Reads are unaffected if an erasure rewrites the log meanwhile."""
+    """Open a consistent snapshot of the market's log. Reads are unaffected by a concurrent erasure."""
     async with open_stored_log(settings) as store, store.as_of_now() as log:
         yield log
 
 
 async def find_running_database(file: Path) -> str:
-    """Return the URL in the file, or an empty string if no database responds there.
+    """Return the database URL stored in ``file``, or an empty string if the file is missing or the database is down.
 
-    A server that was killed does not delete the file.
+    The file can be stale, because a server that is killed leaves it behind.
     """
     if not file.exists():
         return ""
@@ -114,7 +114,7 @@ async def verify_stored(settings: Settings, acknowledged: Iterable[Ack]) -> LogV
 async def check_stored_log(
     store: LogStore, verifier: LogVerifier, on_event: Callable[[events_pb.Event], object] = lambda _event: None
 ) -> PayTableCheck:
-    """Check a market's log with ``verifier``, and its pay tables in the same pass. Return the check of the tables."""
+    """Check a market's log with ``verifier`` and its pay projections in one pass. Return the projections' result."""
     async with check_pay_tables(store) as tables:
         with show_progress("checking", await fetch_log_length(tables.log)) as report:
             async for event in tables.log.read():
@@ -129,7 +129,7 @@ async def check_stored_log(
 
 
 async def fetch_log_length(log: LogReader) -> int:
-    """Return the number of events. Raises DispatchError, which names the existing markets, if there are none."""
+    """Return the number of events. If the log is empty, raise a DispatchError that lists the existing markets."""
     length = await log.length()
     if not length:
         market_ids = ", ".join(await list_market_ids(log.database)) or "none"
@@ -146,13 +146,13 @@ def format_log_name(source: Path | None, settings: Settings) -> str:
 async def read_log_events(
     source: Path | None, settings: Settings, label: str, read: Read = LogReader.read
 ) -> AsyncIterator[events_pb.Event]:
-    """Yield the events of a log, and show progress.
+    """Yield a log's events while showing a progress bar.
 
     Args:
-        source: A log file, which is read in full. None means the market's log.
+        source: A log file, which is always read in full, or None to read the market's log from the database.
         settings: The settings that identify the market's log.
-        label: The label of the progress bar.
-        read: Chooses the events of the market's log.
+        label: The progress bar's label.
+        read: Selects the events to read from the database.
     """
     if source is not None:
         with show_progress(label) as report:
@@ -177,7 +177,7 @@ async def apply_log(
     label: str,
     read: Read = LogReader.read,
 ) -> None:
-    """Call ``apply`` with each event of a log. If it fails, raise DamagedLog, which names the event."""
+    """Call ``apply`` on each event in a log. If a call fails, raise a DamagedLog that identifies the event."""
     async for event in read_log_events(source, settings, label, read):
         try:
             apply(event)
@@ -186,7 +186,7 @@ async def apply_log(
 
 
 async def find_log_time_zone(source: Path | None, settings: Settings) -> tzinfo:
-    """Return the time zone at the end of a file, or of the market's log. Reads all events."""
+    """Return the time zone in effect at the end of a log file or the market's log. This reads every event."""
     zone: tzinfo = UTC
     async for event in read_log_events(source, settings, "finding the time zone"):
         zone = time_zone_after(event, zone)

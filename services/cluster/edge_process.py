@@ -17,12 +17,12 @@ from services.runtime.tasks import wait_for
 log = logging.getLogger(__name__)
 
 ROLE: Final = "edge"
-# The most wall seconds that an edge waits for the directory before it accepts calls.
+# The longest that an edge waits for the directory before accepting requests, in wall-clock seconds.
 DIRECTORY_LIMIT_S = 2.0
 
 
 async def run_edge(settings: ClusterSettings) -> None:
-    """Serve until SIGTERM or SIGINT, then finish the calls in progress.
+    """Serve until SIGTERM or SIGINT, then drain in-flight requests.
 
     Raises:
         SettingsError: A setting is invalid.
@@ -34,7 +34,7 @@ async def run_edge(settings: ClusterSettings) -> None:
     registry = make_process_registry()
 
     async with join_cluster(settings, settings.process_name, ROLE) as bus:
-        await wait_for(bus.directory.read, DIRECTORY_LIMIT_S)  # the heartbeats of workers name the markets too
+        await wait_for(bus.directory.read, DIRECTORY_LIMIT_S)  # worker heartbeats also list the markets
         registry.register(bus.metrics)
         edge = Edge(settings, config, bus, registry)
         await edge.start()

@@ -17,7 +17,7 @@ from services.runtime.tasks import end_tasks, wait_for
 
 # --- Listing
 
-# Wall seconds in which every process sends a heartbeat, even if it is busy.
+# How long to listen, in wall-clock seconds, to receive a heartbeat from every process, even a busy one.
 LISTEN_S = 2 * HEARTBEAT_INTERVAL_S + 0.2
 
 
@@ -61,7 +61,7 @@ def find_owners(presences: list[bus_pb.Presence]) -> dict[str, bus_pb.Presence]:
 
 
 def find_standbys(presences: list[bus_pb.Presence], market_id: str) -> list[bus_pb.Presence]:
-    """Return the standby workers of a market."""
+    """Return a market's standby workers."""
     return [
         presence
         for presence in presences
@@ -73,11 +73,11 @@ def find_standbys(presences: list[bus_pb.Presence], market_id: str) -> list[bus_
 
 # --- Moving markets
 
-# Commands to a worker.
-HOLD_BACK = "hold-back"  # leave a market to others for a while
-HAND_OVER = "hand-over"  # pass one market on
-DRAIN = "drain"  # pass all markets on, and take no others
-# How many times ``move`` listens for the target worker, whose heartbeats are late while it is busy or loads the market.
+# Worker commands.
+HOLD_BACK = "hold-back"  # leave a market to other workers for a while
+HAND_OVER = "hand-over"  # hand over one market
+DRAIN = "drain"  # hand over all markets, and accept no new ones
+# How many times ``move`` listens for the target worker, whose heartbeats are late while it is busy or loading a market.
 MAX_LISTEN_ATTEMPTS = 4
 
 
@@ -85,11 +85,11 @@ async def move(connection: Client, market_id: str, worker_id: str) -> Record:
     """Move a market to another worker, which must be a standby for that market.
 
     Returns:
-        A record whose ``pause_s`` has the wall seconds of the pause.
+        A record whose ``pause_s`` is how long the market was paused, in wall-clock seconds.
 
     Raises:
         NotFound: No worker serves the market.
-        WrongState: The worker serves the market already, or does not stand by for it.
+        WrongState: The worker already serves the market, or is not a standby for it.
     """
     for _ in range(MAX_LISTEN_ATTEMPTS):
         presences = await list_processes(connection)
@@ -114,15 +114,15 @@ async def move(connection: Client, market_id: str, worker_id: str) -> Record:
 
 
 async def drain(connection: Client, worker_id: str, *, force: bool = False) -> Record:
-    """Move all markets of a worker to other workers. The drained worker takes no markets until it restarts.
+    """Move all of a worker's markets to other workers. The drained worker accepts no markets until it restarts.
 
     Args:
         connection: An operator's connection to NATS.
         worker_id: The worker to drain.
-        force: Drain even if a market has no standby and is left unserved.
+        force: Drain even if a market has no standby and would be left unserved.
 
     Returns:
-        A record whose ``markets`` lists the markets that were passed on.
+        A record whose ``markets`` lists the markets that were handed over.
 
     Raises:
         WrongState: A market has no standby, and ``force`` is false.
@@ -142,7 +142,7 @@ async def drain(connection: Client, worker_id: str, *, force: bool = False) -> R
 
 
 async def forget(connection: Client, market_id: str) -> None:
-    """Remove a market from the directory. Raises NotFound, and WrongState if a worker serves it."""
+    """Remove a market from the directory. Raises NotFound if it is not listed, or WrongState if it is being served."""
     owner = find_owners(await list_processes(connection)).get(market_id)
     if owner is not None:
         text = f"worker {owner.process_id!r} serves market {market_id!r}: stop it first"

@@ -25,10 +25,10 @@ from services.worker.markets import Markets, build_directory_entry
 
 log = logging.getLogger(__name__)
 
-# Wall seconds until the next attempt after a failure, for example a damaged log.
+# Retry delay, in wall-clock seconds, after a failure such as a corrupt log.
 RETRY_S = 5.0
 DATABASE_RETRY_S = 0.2
-# Wall seconds for which a worker holds back: it does not compete for a market, so that another worker can take it.
+# How long a worker holds back from competing for a market so that another worker can take it, in wall-clock seconds.
 HOLD_BACK_S = 5.0
 
 
@@ -37,11 +37,11 @@ def _format_state(state: bus_pb.MarketState.ValueType) -> str:
 
 
 class ReplicaMetrics(Collector):
-    """The state of each market on a worker.
+    """A Prometheus collector for the state of each market on this worker.
 
     Args:
-        presence: What the worker announces.
-        lags: Returns each standby copy's lag, in events.
+        presence: The worker's heartbeat message.
+        lags: Returns each standby replica's lag, in events.
     """
 
     def __init__(self, presence: bus_pb.Presence, lags: Callable[[], Mapping[str, float]]) -> None:
@@ -72,9 +72,9 @@ class ReplicaMetrics(Collector):
 
 
 class Replica:
-    """Follows a market and serves it whenever no other worker does. Other workers have replicas of the same market.
+    """One worker's replica of a market, which follows the log and serves the market whenever no other worker does.
 
-    ``settled``: set once this worker has tried to load the market.
+    The ``settled`` event is set after this worker's first attempt to load the market.
     """
 
     def __init__(self, config: MarketConfig, markets: Markets, bus: NatsBus, worker_id: str) -> None:
@@ -85,22 +85,22 @@ class Replica:
         self.market_id = config.market_id
 
         self._subscription: MarketOnBus | None = None
-        # The log as this worker writes it, or last wrote it. Each load of the market begins a new epoch.
+        # The log store that this worker is writing, or last wrote. Every market reload starts a new epoch.
         self._store: LogStore | None = None
         self._standby_task: asyncio.Task[None] | None = None
-        # The task that hands the market over or gives it up.
+        # The task that is handing over or giving up the market.
         self._leave_task: asyncio.Task[float] | None = None
 
-        # The highest epoch of a worker that has served the market.
+        # The highest epoch in which any worker has served the market.
         self._epoch = 0
-        # The epoch of another worker that gave the market up or hangs. It is kept for the next standby attempt.
+        # The epoch of another worker that has hung or given up the market, saved for the next standby attempt.
         self._given_up_epoch: int | None = None
-        # Passes such an epoch to the standby attempt in progress, which then takes the market over.
+        # Delivers that epoch to the current standby attempt, which then takes over the market.
         self._given_up: asyncio.Future[int] | None = None
         # Set when this worker stops serving the market.
         self._ended = asyncio.Event()
 
-        # The monotonic time at which this worker stops holding back, at the latest.
+        # The monotonic time at which the hold-back period expires.
         self._not_before_s = 0.0
         # This worker holds back until another worker serves the market with an epoch above this value.
         self._left_epoch = 0
@@ -114,12 +114,12 @@ class Replica:
 
     @property
     def stalled(self) -> bool:
-        """Return whether this worker serves the market, but cannot write its log."""
+        """Return whether this worker is serving the market but cannot write to its log."""
         supervisor = self._markets.supervisors.get(self.market_id)
         return supervisor is not None and supervisor.host.stalled
 
     async def run(self) -> None:
-        """Stand by and serve, again and again, until cancelled."""
+        """Alternate between standing by and serving the market, until retired or cancelled."""
         try:
             while not self._retired:
                 await self._leave_to_others()
@@ -138,15 +138,15 @@ class Replica:
                 await end_tasks([self._standby_task])
 
     async def hand_over(self) -> float:
-        """Let another worker serve the market. Return the wall seconds for which its calls were paused here."""
+        """Hand the market over to another worker, and return how long requests were paused, in wall-clock seconds."""
         return await self._leave(self._hand_over)
 
     async def give_up(self) -> None:
-        """Stop serving the market at once, because the database or the bus cannot be reached."""
+        """Stop serving the market immediately, because the database or the bus is unavailable."""
         await self._leave(self._give_up)
 
     async def _leave(self, release: Callable[[MarketOnBus], Coroutine[Any, Any, float]]) -> float:
-        """Stop serving the market, and return once that is done. Concurrent calls share one release."""
+        """Release the market and wait for the release to finish. Concurrent callers share the same release."""
         if self._leave_task is None:
             if self._subscription is None:
                 return 0.0
@@ -174,9 +174,9 @@ class Replica:
         return monotonic() - began_s
 
     def hold_back(self, since_epoch: int | None = None) -> None:
-        """Leave the market to other workers, until one of them serves it or HOLD_BACK_S has passed.
+        """Stop competing for the market until another worker serves it or HOLD_BACK_S has elapsed.
 
-        ``since_epoch``: the last epoch that was served here, if another worker may serve the market already.
+        If another worker may already be serving the market, pass the last epoch served here as ``since_epoch``.
         """
         self._not_before_s = monotonic() + HOLD_BACK_S
         self._left_epoch = self._epoch if since_epoch is None else since_epoch
@@ -184,20 +184,20 @@ class Replica:
             self._standby_task.cancel()
 
     def compete(self) -> None:
-        """Stop holding back. This is safe, because any worker that serves the market by now holds its lock."""
+        """Stop holding back. This is safe because any worker that is already serving the market holds its lock."""
         self._not_before_s = 0.0
         self._epoch_changed.set()
 
     def retire(self) -> None:
-        """Stop standing by. If this worker serves the market, it continues until the hand-over."""
+        """Stop standing by. If this worker is serving the market, it keeps doing so until the handover."""
         self._retired = True
         if self._standby_task is not None:
             self._standby_task.cancel()
 
     def announce_progress(self) -> None:
-        """Let other workers know how far this one has written, so that they notice if the database loses events."""
+        """Publish this worker's log position, so that other workers can detect if the database loses events."""
         if (entry := self._bus.directory.markets.get(self.market_id)) is not None:
-            # Make the next epoch higher than the directory's, because the directory ignores entries with a lower one.
+            # The directory ignores entries with a lower epoch than its own, so make sure the next epoch is higher.
             self._markets.known_end(self.market_id).note(entry.epoch, 0)
 
         if (store := self._store) is not None:
@@ -205,7 +205,7 @@ class Replica:
             self._bus.heartbeat.set_progress(self.market_id, store.epoch, sequence, stalled=self.stalled)
 
     def note_served(self, epoch: int) -> None:
-        """Notice that another worker serves the market. If its epoch is later, stop serving it."""
+        """Record that another worker is serving the market, and step down if its epoch is newer."""
         supervisor = self._markets.supervisors.get(self.market_id)
         if supervisor is not None and epoch > supervisor.host.database.store.epoch:
             supervisor.host.supervision.fail(StaleWriter(self.market_id))
@@ -215,7 +215,7 @@ class Replica:
             self._epoch_changed.set()
 
     def note_given_up(self, epoch: int) -> None:
-        """Take the market over from a worker that no longer serves it, but may be unable to release its lock."""
+        """Take over from a worker that has stopped serving the market but may be unable to release its lock."""
         if epoch < self._epoch or self.serving:
             return
 
@@ -225,7 +225,7 @@ class Replica:
             self._given_up_epoch = epoch
 
     async def _leave_to_others(self) -> None:
-        """Wait while this worker holds back."""
+        """Wait for the hold-back period to end."""
         self._announce_loading()
         while self._epoch <= self._left_epoch:
             left_s = self._not_before_s - monotonic()
@@ -245,7 +245,7 @@ class Replica:
         self._bus.heartbeat.set_market(self.market_id, bus_pb.MARKET_STATE_STANDBY)
 
     async def _stand_by(self) -> None:
-        """Follow the market until it is free, and begin to serve it."""
+        """Follow the market's log until its lock is free, then start serving it."""
         self._given_up = asyncio.get_running_loop().create_future()
         epoch = self._given_up_epoch
         self._given_up_epoch = None
@@ -254,13 +254,13 @@ class Replica:
 
         try:
             supervisor = await self._markets.stand_by(self._config, self._given_up, self._announce_standby)
-        except MarketHeld:  # another worker was faster
+        except MarketHeld:  # another worker won the race
             return
         except DATABASE_ERRORS as error:
             log.warning("market %r cannot be served yet: %s", self.market_id, redact_error(error))
             await asyncio.sleep(DATABASE_RETRY_S)
             return
-        except Exception as error:  # the other markets of this worker go on
+        except Exception as error:  # keep this worker's other markets running
             log.error("market %r cannot be served here: %s", self.market_id, describe_failure(error))
             await self._pause()
             return
@@ -269,7 +269,7 @@ class Replica:
         entry = build_directory_entry(supervisor.host, self._worker_id)
         try:
             subscription = await self._bus.serve(entry, supervisor.calls)
-        except BaseException as error:  # also if this worker must leave the market to others now
+        except BaseException as error:  # includes cancellation, when this worker has to hold back
             await self._markets.give_up(self.market_id)
             if not isinstance(error, Exception):
                 raise
@@ -284,13 +284,13 @@ class Replica:
         supervisor.host.supervision.lost.add_done_callback(lambda _lost: self._lose(subscription, entry.epoch))
 
     async def _pause(self) -> None:
-        """Wait after a failure that lasts, for example a damaged log."""
+        """Back off after a persistent failure, such as a corrupt log."""
         self.settled.set()
         self._announce_loading()
         await asyncio.sleep(RETRY_S)
 
     def _lose(self, subscription: MarketOnBus, epoch: int) -> None:
-        """Stop serving the market, because another process has acquired it or an error has ended it."""
+        """Stop serving the market after another process has acquired it or it has hit a fatal error."""
         if self._subscription is subscription and self._leave_task is None:
             self.hold_back(epoch)
             self._ending = asyncio.create_task(subscription.give_up())

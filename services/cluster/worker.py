@@ -32,19 +32,19 @@ from services.worker.markets import Markets, announce_new_zones, load_market_con
 
 log = logging.getLogger(__name__)
 
-# Wall seconds without a response from the bus after which this worker gives its markets up.
+# The worker gives up its markets if the bus does not respond for this many wall-clock seconds.
 BUS_LIMIT_S = 2.0
-# Wall seconds without a response from PostgreSQL after which this worker gives its markets up. It asks every second.
+# The worker polls PostgreSQL every second, and gives up its markets after this many seconds without a response.
 DATABASE_LIMIT_S = 3.0
 CHECK_EVERY_S = 0.25
-# Wall seconds between two test writes.
+# The interval between test writes, in wall-clock seconds.
 TEST_WRITE_EVERY_S = 1.0
-# Wall seconds without a heartbeat after which another worker counts as hung, although it has its locks.
+# A worker is considered hung after this many wall-clock seconds without a heartbeat, even if it still holds its locks.
 HUNG_S = 4.0
-# The most wall seconds that a worker waits for others to load its markets before it passes them on.
+# How long a worker waits for a successor to load a market before handing it over anyway, in wall-clock seconds.
 SUCCESSOR_LIMIT_S = 10.0
 ROLE: Final = "worker"
-# Database connections: one for the locks, some for the logs and their SQL projections, one for each call that reads.
+# Database connections: one for the locks, several for the logs and their projections, and one per read request.
 CONNECTIONS = 12
 OTHER_DATABASE = "market %r is served from another database, by %s: this worker waits until that one stops"
 
@@ -69,14 +69,14 @@ class Worker:
         # others.
         self._listened_s = 0.0
         self._others = Peers(lambda: self._listened_s, HUNG_S)
-        # By market: the last worker that was seen to serve it from another database.
+        # The last worker seen serving each market from a different database, keyed by market ID.
         self._elsewhere: dict[str, str] = {}
-        # A market that this worker has given up because it could not write, until a test write succeeds.
+        # The ID of a market that this worker gave up because it could not write. Cleared when a test write succeeds.
         self._unwritable_id = ""
 
     @property
     def ready(self) -> bool:
-        """Return whether this worker takes part in the cluster, can write, and has loaded all markets that it can."""
+        """Return whether this worker is an active cluster member, can write, and has tried to load every market."""
         if self._unwritable_id or any(replica.stalled for replica in self._replicas.values()):
             return False
 
@@ -84,7 +84,7 @@ class Worker:
         return settled and self._bus.is_connected and not self._bus.heartbeat.presence.draining
 
     async def start(self) -> None:
-        """Stand by for all markets, and serve those that no other worker serves."""
+        """Stand by for every market, and serve any that no other worker is serving."""
         await self._bus.subscribe(subjects.WORKERS, self._note_worker)
         await self._bus.receive_commands(
             {HAND_OVER: self._hand_over, HOLD_BACK: self._hold_back, DRAIN: self._drain},
@@ -104,11 +104,11 @@ class Worker:
         self._tasks = [self._markets.supervision.start(coroutine) for coroutine in coroutines]
 
     async def stop(self) -> None:
-        """Pass all markets on."""
+        """Hand over all markets and stop the background tasks."""
         await self._drain()
         await end_tasks(self._tasks)
 
-    # --- commands of operators
+    # --- operator commands
 
     async def _hand_over(self, market_id: str) -> Record:
         return {"pause_s": await self._replicas[market_id].hand_over()}
@@ -130,7 +130,7 @@ class Worker:
         return {"markets": sorted(replica.market_id for replica in active_replicas)}
 
     async def _pass_on(self, replica: Replica) -> None:
-        """Hand a market over. If the other workers are still loading it, first wait a while for one to finish."""
+        """Hand over a market. If all other workers are still loading it, first give them a limited time to finish."""
         deadline_s = monotonic() + SUCCESSOR_LIMIT_S
         while monotonic() < deadline_s and self._get_states_elsewhere(replica.market_id) == {
             bus_pb.MARKET_STATE_LOADING
@@ -139,14 +139,14 @@ class Worker:
         await replica.hand_over()
 
     def _get_states_elsewhere(self, market_id: str) -> set[bus_pb.MarketState.ValueType]:
-        """Return the states of a market on the other workers that are not draining."""
+        """Return the market's states on all other workers, excluding those that are draining."""
         others = (other for other in self._others.present.values() if not other.draining)
         return {status.state for other in others for status in other.markets if status.market_id == market_id}
 
     # --- failures
 
     async def _note_worker(self, message: Msg) -> None:
-        """Notice which markets another worker serves, or has given up."""
+        """Record which markets another worker is serving or has given up, according to its heartbeat."""
         presence = bus_pb.Presence.FromString(message.data)
         if presence.process_id == self._worker_id:
             return
@@ -175,7 +175,7 @@ class Worker:
                 replica.note_given_up(status.epoch)
 
     async def _announce_progress(self) -> None:
-        """Keep the heartbeat up to date with the database that this worker uses, and with what it has written."""
+        """Keep the heartbeat's database timeline and log positions up to date."""
         presence = self._bus.heartbeat.presence
         while True:
             if (timeline := self._database.timeline) is not None:
@@ -186,7 +186,7 @@ class Worker:
             await asyncio.sleep(CHECK_EVERY_S)
 
     async def _watch_others(self) -> None:
-        """Take over the markets of workers that hang. They keep their locks, because their connections stay open."""
+        """Take over the markets of hung workers, which keep their locks because their connections stay open."""
         while True:
             await asyncio.sleep(CHECK_EVERY_S)
             if self._bus.is_connected:
@@ -198,18 +198,18 @@ class Worker:
                         self._replicas[status.market_id].note_given_up(status.epoch)
 
     async def _watch_bus(self) -> None:
-        """Give all markets up while no NATS server responds, because no call can arrive."""
+        """Give up all markets while NATS is unreachable, because no requests can arrive."""
         while True:
             await self._bus.wait_until_lost(BUS_LIMIT_S)
             await self._give_up("no NATS server responds")
             await self._hold_back_until(self._bus.wait_until_reached)
             for replica in self._replicas.values():
-                replica.compete()  # all workers may have lost the bus, and would wait for each other
+                replica.compete()  # if every worker lost the bus, they would otherwise all wait for each other
 
     async def _watch_database(self) -> None:
-        """Give all markets up if PostgreSQL does not confirm the locks, because another worker may have them.
+        """Give up all markets if PostgreSQL stops confirming the locks, because another worker may have taken them.
 
-        Time in which this process was too busy to read a response does not count.
+        Time during which this process was too busy to read a response does not count.
         """
         silent_s = 0.0
         while True:
@@ -225,9 +225,9 @@ class Worker:
                         replica.compete()  # there is no other worker to wait for
 
     async def _watch_stalls(self) -> None:
-        """Give up each market whose log this worker cannot write, once a standby has shown that it can.
+        """Give up any market whose log this worker cannot write to, once a standby has shown that it can.
 
-        If nobody can write, the market stays here, where its tables can still be read.
+        If no worker can write, the market stays here so that its projections can still be queried.
         """
         while True:
             await asyncio.sleep(CHECK_EVERY_S)
@@ -243,7 +243,7 @@ class Worker:
             await asyncio.gather(*(replica.give_up() for replica in leaving))
 
     async def _test_writes(self) -> None:
-        """Find out and announce whether this worker can write, while it or another worker of its markets could not."""
+        """Run test writes and announce the result while this worker, or a peer sharing a market, is unable to write."""
         heartbeat = self._bus.heartbeat
         while True:
             await asyncio.sleep(TEST_WRITE_EVERY_S)
@@ -266,7 +266,7 @@ class Worker:
         await asyncio.gather(*(replica.give_up() for replica in active_replicas))
 
     async def _hold_back_until(self, wait: Callable[[], Awaitable[None]]) -> None:
-        """Leave all markets to other workers until ``wait()`` returns."""
+        """Hold back from all markets until ``wait()`` returns."""
         waiter = asyncio.ensure_future(wait())
         while not waiter.done():
             for replica in self._replicas.values():
@@ -275,13 +275,13 @@ class Worker:
 
 
 async def run_worker(settings: ClusterSettings) -> None:
-    """Serve until SIGTERM or SIGINT, then pass all markets on.
+    """Serve until SIGTERM or SIGINT, then hand over all markets.
 
     Raises:
         SettingsError: A setting is invalid.
-        NatsError: No NATS server can be reached.
+        NatsError: No NATS server is reachable.
         PortTaken: The worker cannot listen on its HTTP address.
-        MarketLost: An unexpected error has occurred.
+        MarketLost: An unexpected error occurred.
     """
     stop = stop_event()
     configs = load_market_configs(resolve_market_settings(settings).values())

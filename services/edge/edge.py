@@ -37,20 +37,20 @@ from services.runtime.tasks import end_tasks, start_task
 
 log = logging.getLogger(__name__)
 
-# Connections to the gRPC port. A low limit of open files reduces the number.
+# The maximum number of gRPC connections, which is reduced if the open file limit is too low.
 GRPC_CONNECTIONS = 20_000
 
-# Wall seconds that calls in progress have to finish when the server stops.
+# The grace period for in-flight requests at shutdown, in wall-clock seconds.
 GRACE_S = 5.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EdgeConfig:
-    """The keys, limits and map tiles of an edge.
+    """An edge's keys, certificates, limits and map tiles.
 
     Attributes:
-        certificates: None serves without TLS.
-        token_required: The endpoints that need a token, because the setting ``without_token`` does not list them.
+        certificates: The TLS certificates, or None to serve without TLS.
+        token_required: The endpoints that require a token because the ``without_token`` setting does not list them.
     """
 
     tokens: Tokens
@@ -63,7 +63,7 @@ class EdgeConfig:
 
 
 def load_edge_config(settings: Settings) -> EdgeConfig:
-    """Read the keys, certificates and map tiles that the settings name. Raises SettingsError."""
+    """Load the keys, certificates and map tiles specified in the settings. Raises SettingsError."""
     grpc_connections, http_limits = _compute_connection_limits(settings)
     return EdgeConfig(
         tokens=build_token_verifier(settings),
@@ -84,12 +84,12 @@ def load_edge_config(settings: Settings) -> EdgeConfig:
 
 
 def build_token_verifier(settings: Settings) -> Tokens:
-    """Return the token verifier. Without keys and a provider, it uses the development key. Raises SettingsError."""
+    """Build the token verifier, using the development key if no keys or provider are set. Raises SettingsError."""
     provider = Provider(settings) if settings.oidc_issuer else None
     path = settings.token_keys
 
     # `gig token` writes roles to ROLE_CLAIM, so accept that claim too. The exception is a key file without oidc_issuer:
-    # it may hold an identity provider's keys, and for their tokens only the configured claim counts.
+    # it may contain an identity provider's keys, and only the configured claim can be trusted in that case.
     role_claims: tuple[str, ...] = (settings.role_claim, ROLE_CLAIM)
     if path and not provider:
         role_claims = (settings.role_claim,)
@@ -128,7 +128,7 @@ def _load_certificates(settings: Settings) -> Certificates | None:
 
 
 def _compute_connection_limits(settings: Settings) -> tuple[int, HttpLimits]:
-    """Return the number of gRPC connections and the limits of the HTTP port. The limit of open files bounds both."""
+    """Return the gRPC connection limit and the HTTP limits, both capped by the open file limit."""
     files = process.raise_open_file_limit()
     connections = process.fit_connection_limits(files, settings.http_connections, GRPC_CONNECTIONS)
     limits = HttpLimits(
@@ -140,12 +140,12 @@ def _compute_connection_limits(settings: Settings) -> tuple[int, HttpLimits]:
 
 
 class Edge:
-    """Listens on its ports. Raises PortTaken if it cannot listen on an address.
+    """The edge's gRPC, HTTP and metrics listeners. Raises PortTaken if an address cannot be bound.
 
     Attributes:
-        ports: The port numbers of "grpc", "http" and, if it has one, "metrics", once ``start`` has returned.
-        devices: Makes the links of invitations, once ``start`` has returned.
-        prometheus: Where the dashboards get their curves. A server that runs Prometheus itself updates it.
+        ports: The "grpc", "http" and (if enabled) "metrics" port numbers, available once ``start`` has returned.
+        devices: The device token verifier, which can also build invitation links once ``start`` has returned.
+        prometheus: The data source for dashboard charts. A server that runs its own Prometheus updates this.
     """
 
     def __init__(self, settings: Settings, config: EdgeConfig, bus: Bus, registry: Registry) -> None:
@@ -214,7 +214,7 @@ class Edge:
             self.ports["metrics"] = await self._serve_metrics(address)
 
     async def _serve_metrics(self, address: str) -> int:
-        """Serve metrics on a port of their own, and return it. If the default port is taken, choose a free one."""
+        """Serve metrics on a dedicated port and return its number. If the default port is taken, use a free one."""
         host = address.rpartition(":")[0]
         routes = [web.get("/sd", self._http.processes)]
         serve_at = partial(serve_status, registry=self._registry, ready=lambda: self._router.ready, extra_routes=routes)
@@ -231,7 +231,7 @@ class Edge:
         return port
 
     async def drain(self) -> None:
-        """Tell load balancers to send no more calls, and the pages of a demonstration that it has ended."""
+        """Signal load balancers to stop sending requests, and notify a demo's pages that it has ended."""
         self._http.drain()
         await self._rpc.drain()
 

@@ -31,18 +31,18 @@ from services.edge.pages.sign_in import LoginCodes
 from services.edge.serve import CallMetrics
 from services.runtime.metrics import PortTaken, PrometheusStatus, Registry, status_routes
 
-# --- Browser apps of other sites (CORS)
+# --- Cross-origin requests (CORS)
 
-# Seconds for which a browser may remember that a request is allowed. Chrome remembers it no longer than this.
+# How long a browser may cache a preflight response, in seconds. This is the maximum that Chrome honours.
 CORS_MAX_AGE_S = 7200
-# Browser apps authenticate with the header authorization. Browsers never send the cookie of a session for them.
+# Cross-origin apps authenticate with the Authorization header. Browsers never send the session cookie on their behalf.
 CORS_OPTIONS = aiohttp_cors.ResourceOptions(
     allow_credentials=False, allow_headers="*", expose_headers=("Retry-After",), max_age=CORS_MAX_AGE_S
 )
 
 
 def allow_origins(app: web.Application, origins: Sequence[str], paths: Collection[str]) -> None:
-    """Allow pages from these origins to request these paths. ``*`` allows all origins."""
+    """Allow cross-origin requests from ``origins`` to ``paths``. The origin ``*`` matches all origins."""
     if not origins:
         return
 
@@ -54,14 +54,14 @@ def allow_origins(app: web.Application, origins: Sequence[str], paths: Collectio
 
 # --- Service discovery for Prometheus (http_sd_configs)
 
-# The role and the name of a standalone server.
+# The role and process name of a standalone server.
 SERVER = "server"
 
 
 def list_targets(processes: Sequence[bus_pb.Presence], request: web.Request) -> list[dict[str, Any]]:
-    """Return each process with its address and the labels of its metrics.
+    """Return a scrape target, with its address and labels, for each process.
 
-    ``processes``: empty for a standalone server, which lists itself at the host that the request names.
+    For a standalone server, ``processes`` is empty and the server lists itself at the request's host.
     """
     if not processes:
         return [_build_target(request.host, SERVER, SERVER, request.secure)]
@@ -79,7 +79,7 @@ def _build_target(address: str, role: str, process: str, https: bool) -> dict[st
 
 # --- The server
 
-# The first parts of paths that the setting without_token can open to everybody, with their names in this setting.
+# Maps the first segment of each path that can be made public to its name in the without_token setting.
 OPEN_BY_SETTING = {
     "metrics": "metrics",
     "sd": "metrics",
@@ -91,10 +91,10 @@ OPEN_BY_SETTING = {
 # The base map never needs a token: it has no personal data, and people open tracking links without a token.
 STREETS = ("live/map", "live/tiles/")
 
-# The largest shares of the connections that streams may use. The rest stays free for calls.
+# The maximum share of connections that each kind of stream may use. The rest are reserved for ordinary requests.
 APP_STREAM_SHARE = 0.5
 STAFF_STREAM_SHARE = 0.2  # privileged roles
-PAGE_STREAM_SHARE = 0.1  # the pages of all other roles
+PAGE_STREAM_SHARE = 0.1  # pages viewed by all other roles
 PAGES_PER_PERSON = 4
 # The rate limit charges /metrics as this many requests, because it takes that much longer to render.
 METRICS_COST = 10
@@ -102,15 +102,15 @@ METRICS_COST = 10
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HttpOptions:
-    """Options of the HTTP server.
+    """Options for the HTTP server.
 
     Attributes:
-        token_required: Names of pages that require a token, although a setting could open them to everybody.
-        visitors: How many streams may be open without a token.
-        web_origins: The sites whose browser apps may call the methods.
-        certificate_required: Whether apps need a client certificate to call methods. The pages never need one.
-        public_url: The setting of this name.
-        redirects: None without an identity provider.
+        token_required: The endpoints that require a token because the settings have not made them public.
+        visitors: The maximum number of streams open without a token.
+        web_origins: The origins whose browser apps may call the API.
+        certificate_required: Whether apps need a client certificate to call the API. The web UI never needs one.
+        public_url: The ``public_url`` setting.
+        redirects: The OpenID Connect sign-in flow, or None if there is no identity provider.
     """
 
     token_required: frozenset[str]
@@ -192,7 +192,7 @@ class HttpServer:
         _check_pages(app)
         allow_origins(app, options.web_origins, {*methods.CONTRACT_PATHS, "openapi.json", "session/token"})
 
-        # With handler_cancellation, aiohttp cancels the handler of a request when the client disconnects.
+        # With handler_cancellation, aiohttp cancels a request's handler when the client disconnects.
         self._runner = web.AppRunner(app, access_log=None, handler_cancellation=True)
         self._listener: asyncio.Server | None = None
         self.port = 0
@@ -212,7 +212,7 @@ class HttpServer:
         )
 
     async def start(self, address: str, tls: ssl.SSLContext | None = None) -> None:
-        """Listen on the address. Raises PortTaken if that is not possible."""
+        """Start listening on the address. Raises PortTaken if it cannot be bound."""
         host, _, port = address.rpartition(":")
         await self._runner.setup()
         assert self._runner.server is not None, "set up above"
@@ -226,7 +226,7 @@ class HttpServer:
         self.port = self._listener.sockets[0].getsockname()[1]
 
     def drain(self) -> None:
-        """Tell the pages of a demonstration that it has ended, before their streams do."""
+        """Notify a demo's pages that it has ended, before their streams are closed."""
         self._draining.set()
 
     async def stop(self) -> None:
@@ -238,9 +238,9 @@ class HttpServer:
 
     @web.middleware
     async def _admit(self, request: web.Request, handler: requests.Handler) -> web.StreamResponse:
-        """Charge each request to its caller or its address, and require a token if the settings do.
+        """Rate-limit each request by caller or IP address, and check its token if the settings require one.
 
-        Methods of the contract charge their callers themselves.
+        API methods apply the per-caller rate limit themselves.
         """
         path = _get_page_path(request.match_info.route.resource)
         await sign_in.identify(request)
@@ -266,7 +266,7 @@ class HttpServer:
         return await handler(request)
 
     async def processes(self, request: web.Request) -> web.Response:
-        """Serve GET /sd: where Prometheus finds the metrics of all processes."""
+        """Serve GET /sd, which lists every process as a Prometheus scrape target."""
         return web.json_response(list_targets(self._router.processes, request))
 
     async def _markets(self, request: web.Request) -> web.Response:
@@ -287,14 +287,14 @@ class HttpServer:
 
 
 def _get_page_path(resource: web.AbstractResource | None) -> str:
-    """Return the path of a route as a key of the access table."""
+    """Return a route's path in the form used as a key in the access table."""
     return "" if resource is None else resource.canonical[1:]
 
 
 def _check_pages(app: web.Application) -> None:
-    """Raise LookupError for a route without an access rule, so that the server does not start with it.
+    """Raise LookupError if any route is missing an access rule, which prevents the server from starting.
 
-    Methods of the contract have separate rules. Files, and pages without data, need none.
+    API methods have their own rules. Static files and pages that contain no data do not need one.
     """
     for resource in app.router.resources():
         path = _get_page_path(resource)

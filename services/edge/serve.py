@@ -27,13 +27,13 @@ from services.edge.limits.deadlines import respond_before_deadline
 from services.edge.limits.limits import SlowRefusals
 from services.runtime.tasks import end_tasks
 
-# The buckets of the histogram of call durations.
+# Histogram buckets for request latency.
 DURATION_BUCKETS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 OK = grpc.StatusCode.OK.value[0]
 
-# Wall seconds after which a quiet stream gets a heartbeat, because proxies reset streams that are idle for a minute.
+# An idle stream sends a heartbeat after this many wall-clock seconds, because proxies reset it after a minute.
 HEARTBEAT_S = 20.0
-# The heartbeat of each stream that can be quiet for that long, given its last response. A state is safe to repeat,
+# For each stream that can be idle that long, builds a heartbeat from the last response. A state is safe to repeat,
 # whereas a repeated offer or notice could be shown twice.
 HEARTBEATS: dict[str, Callable[[bytes], bytes]] = {
     "CourierService/WatchOffers": lambda _message: b"",
@@ -43,7 +43,7 @@ HEARTBEATS: dict[str, Callable[[bytes], bytes]] = {
 
 
 class ContractMethod:
-    """A method of the contract, as gRPC and HTTP serve it. Responses have protobuf's binary format."""
+    """An API method handler shared by gRPC and HTTP. Responses are in binary protobuf format."""
 
     def __init__(self, method: Method, worker: MarketCalls, admission: AdmissionControl) -> None:
         self._method = method
@@ -54,7 +54,7 @@ class ContractMethod:
     async def respond(
         self, caller: Caller, origin: Origin, data: bytes, seconds_left: float | None, read: Reader = read_binary
     ) -> bytes:
-        """Return the response. Arguments as for AdmissionControl.admit. Raises FailedCall or any DispatchError."""
+        """Handle a unary request. Takes the arguments of AdmissionControl.admit. Raises FailedCall or DispatchError."""
         method = self._method
         call = self._admission.admit(method, caller, origin, data, seconds_left, read)
 
@@ -84,13 +84,13 @@ class ContractMethod:
     async def stream(
         self, caller: Caller, origin: Origin, data: bytes, seconds_left: float | None, read: Reader = read_binary
     ) -> AsyncGenerator[bytes, None]:
-        """Yield each response of a stream until the caller's token expires. Arguments and errors as for ``respond``."""
+        """Yield a stream's responses until it ends or the token expires. Arguments and errors match ``respond``."""
         call = self._admission.admit(self._method, caller, origin, data, seconds_left, read)
         bulkhead = self._method.get_bulkhead(caller.role)
         slot = None
 
         async with AsyncExitStack() as stack:
-            # A stream can stay open for hours, so it does not count among the calls in flight.
+            # A stream can stay open for hours, so it does not count as an in-flight request.
             stack.enter_context(self._limits.stream_slot(caller))
             async with respond_before_deadline(seconds_left if bulkhead else None):
                 if bulkhead:
@@ -100,7 +100,7 @@ class ContractMethod:
                 response = await _read_next(responses, caller)
 
             if slot is not None:
-                # The expensive part is done: release the slot before a slow reader takes the rest.
+                # The expensive part is done, so release the slot rather than let a slow reader tie it up.
                 slot.release()
 
             build_heartbeat = HEARTBEATS.get(self._method.path)
@@ -133,7 +133,7 @@ async def _read_next(responses: AsyncIterator[bytes], caller: Caller) -> bytes |
 
 
 class MethodMetrics:
-    """The metrics of one method."""
+    """The request count and latency metrics for one method."""
 
     def __init__(self, calls: Counter, seconds: Histogram, method: Method) -> None:
         self._calls = calls
@@ -143,7 +143,7 @@ class MethodMetrics:
         self._seconds = None if method.is_stream else seconds.labels(method.path)
 
     def observe(self, code: grpc.StatusCode | int | None, seconds: float) -> None:
-        """Count a call that ended. ``code``: None stands for OK."""
+        """Record a finished request. A ``code`` of None means OK."""
         number = code.value[0] if isinstance(code, grpc.StatusCode) else (code or OK)
         if number not in self._by_code:
             name = errors.CODES_BY_NUMBER.get(number, grpc.StatusCode.UNKNOWN).name
@@ -155,7 +155,7 @@ class MethodMetrics:
 
 
 class CallMetrics:
-    """``gig_grpc_calls_total{method,code}`` and ``gig_grpc_call_seconds{method}``."""
+    """The request metrics ``gig_grpc_calls_total{method,code}`` and ``gig_grpc_call_seconds{method}``."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self._calls = Counter(
@@ -177,7 +177,7 @@ class CallMetrics:
 
 
 class ServedCall:
-    """A call in progress. Its duration counts from its creation."""
+    """An in-flight request, timed from when this object is created."""
 
     __slots__ = ("_began_s", "_metrics", "_path", "_slow_refusals")
 
@@ -188,16 +188,16 @@ class ServedCall:
         self._began_s = time.perf_counter()
 
     async def to_status(self, error: Exception) -> status_pb2.Status:
-        """Return the status for the caller, which never contains the text of an unexpected error.
+        """Convert an error to a status for the caller, without ever exposing an unexpected error's message.
 
-        Pause first if the call is refused for exceeding a limit.
+        If the request was rejected for exceeding a limit, pause before returning.
         """
         if isinstance(error, Exhausted):
             refused_s = time.perf_counter()
             await self._slow_refusals.pause()
-            self._began_s += time.perf_counter() - refused_s  # the pause is not a part of the call
+            self._began_s += time.perf_counter() - refused_s  # exclude the pause from the latency
         return errors.failure_to_status(self._path, error)
 
     def record_end(self, code: grpc.StatusCode | int | None) -> None:
-        """Record the end of the call. ``code``: None stands for OK."""
+        """Record the request's status and latency. A ``code`` of None means OK."""
         self._metrics.observe(code, time.perf_counter() - self._began_s)

@@ -38,14 +38,14 @@ OUTDATED = (
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """How far a market is published.
+    """The feed's position in a market's log.
 
     Attributes:
-        sequence: The sequence of the last published event.
-        time_us: The time of that event.
-        decimals: The decimal places that positions keep, under the policy in force after that event.
-        branch: How often the log has lost published events.
-        epoch: The epoch of the log when the event was published.
+        sequence: The sequence number of the last published event.
+        time_us: That event's timestamp.
+        decimals: The number of decimal places kept in coordinates, under the policy in force after that event.
+        branch: The number of times the log has lost published events.
+        epoch: The log's epoch when the event was published.
     """
 
     sequence: int = 0
@@ -55,7 +55,7 @@ class Checkpoint:
     epoch: int = 0
 
     def matches_first(self, events: Sequence[events_pb.Event]) -> bool:
-        """Return whether the events begin with the last published one. Erasure and retention keep an event's time."""
+        """Return whether ``events`` starts with the last published event. Timestamps survive erasure and retention."""
         if not events:
             return False
         return events[0].sequence == self.sequence and timestamp_us(events[0].time) == self.time_us
@@ -75,14 +75,14 @@ async def find_unpublished_markets(context: JetStreamContext, markets: Collectio
 
 
 class Checkpoints:
-    """The checkpoints of all markets."""
+    """The checkpoint store for all markets."""
 
     def __init__(self, context: JetStreamContext, bucket: KeyValue) -> None:
         self._context = context
         self._bucket = bucket
 
     async def load(self, market_id: str) -> Checkpoint:
-        """Return the last checkpoint. The stream can be ahead of it."""
+        """Return the market's last saved checkpoint. The stream may be ahead of it."""
         try:
             entry = await self._bucket.get(escape_market_id(market_id))
         except KeyNotFoundError:
@@ -90,7 +90,7 @@ class Checkpoints:
         return Checkpoint(**json.loads(entry.value or b"{}"))
 
     async def save(self, market_id: str, checkpoint: Checkpoint) -> None:
-        """Save how far a market is published."""
+        """Save a market's checkpoint."""
         await self._bucket.put(escape_market_id(market_id), json.dumps(asdict(checkpoint)).encode())
 
     async def last_in_stream(self, market_id: str) -> Checkpoint | None:
@@ -106,23 +106,23 @@ class Checkpoints:
         return Checkpoint(event.sequence, timestamp_us(event.time), branch=parse_branch(headers))
 
     async def events(self, market_id: str) -> AsyncIterator[list[events_pb.Event]]:
-        """Yield the market's events in the stream, several at a time."""
+        """Yield the market's events from the stream, in batches."""
         subject = streams.event_subject(market_id, streams.ANY)
         async for messages in read_stored_messages(self._context, streams.EVENTS, subject):
             yield [parse_event(message.headers or {}, message.data) for message in messages]
 
 
-# --- Resuming after a crash of the feed, a failover or a restore
+# --- Resuming after a feed crash, a failover or a restore
 
 
 async def find_resume_point(reader: LogReader, checkpoints: Checkpoints, epoch: int) -> Checkpoint:
-    """Return the last published event that the log still has. The stream can be ahead of the saved checkpoint.
+    """Return a checkpoint at the last published event that is still in the log, which may be past the saved one.
 
-    If the log has lost published events, the result begins a new branch.
+    If the log has lost published events, the result starts a new branch.
 
     Raises:
         FeedError: The log is behind the feed, and no writer has continued it in a later ``epoch``. The feed may be
-            reading a former primary database.
+            reading from a demoted primary database.
     """
     saved = await checkpoints.load(reader.market_id)
     in_stream = await checkpoints.last_in_stream(reader.market_id) or saved
@@ -153,7 +153,7 @@ async def _is_on_log(reader: LogReader, point: Checkpoint) -> bool:
 
 
 async def _find_last_common(reader: LogReader, checkpoints: Checkpoints, published_until: int) -> int:
-    """Return the sequence of the last event of the stream's latest branch that is still on the log."""
+    """Return the sequence number of the last event that the stream's latest branch has in common with the log."""
     common_sequence = min(published_until, await reader.length())
     async for batch in checkpoints.events(reader.market_id):
         first_sequence = min(event.sequence for event in batch)
@@ -167,7 +167,7 @@ async def _find_last_common(reader: LogReader, checkpoints: Checkpoints, publish
 
 
 async def _advance(reader: LogReader, checkpoint: Checkpoint, until_sequence: int) -> Checkpoint:
-    """Return the checkpoint at a later event, with the policy that is in force there."""
+    """Advance a checkpoint to a later event, applying any policy changes along the way."""
     while checkpoint.sequence < until_sequence:
         for event in await reader.read_batch(checkpoint.sequence):
             if event.sequence > until_sequence:

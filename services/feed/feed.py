@@ -34,24 +34,24 @@ log = logging.getLogger(__name__)
 
 # --- One batch
 
-# Seconds until a batch without a response has failed.
+# The timeout for publishing a batch, in seconds.
 RESPONSE_LIMIT_S = 10.0
-# The NATS error code for a batch that contains a message that the stream already has.
+# The NATS error code for a batch that contains a duplicate message.
 HAS_DUPLICATES = 10201
-# Messages that the servers accept in one batch.
+# The maximum number of messages that NATS accepts in one batch.
 MAX_BATCH = 1_000
 
 
 class BatchRefused(RuntimeError):
-    """The servers of NATS did not accept a batch."""
+    """NATS rejected a batch."""
 
 
 class AlreadyPublished(BatchRefused):
-    """The stream already has a message of the batch."""
+    """A message in the batch is already in the stream."""
 
 
 async def _publish_batch(client: Client, messages: Sequence[Message]) -> None:
-    """Publish messages together. Raises BatchRefused, and errors of the connection."""
+    """Publish messages atomically. Raises BatchRefused or a connection error."""
     batch_id = secrets.token_hex(16)
     for number, message in enumerate(messages, 1):
         headers = message.headers | {"Nats-Batch-Id": batch_id, "Nats-Batch-Sequence": str(number)}
@@ -81,9 +81,9 @@ class Target:
 
 
 class MarketFeed:
-    """Publishes one market.
+    """The publisher for one market's events.
 
-    ``oldest_us``: time of the oldest unpublished event, if known.
+    ``oldest_us`` is the timestamp of the oldest unpublished event, if known.
     """
 
     def __init__(self, reader: LogReader, target: Target) -> None:
@@ -92,31 +92,31 @@ class MarketFeed:
         self.oldest_us: int | None = None
         self._log = reader
         self._target = target
-        # None until the resume point is known, and again after a failed attempt to publish.
+        # None until the resume point is known, and reset to None whenever publishing fails.
         self._redaction: FeedRedaction | None = None
         self._epoch = 0
 
     @property
     def position(self) -> int:
-        """Return the sequence of the last published event."""
+        """Return the sequence number of the last published event."""
         return self._published.sequence
 
     def is_due(self, epoch: int, length: int) -> bool:
-        """Return whether there is something to publish. A new ``epoch`` of the log can mean that it was restored.
+        """Return whether there may be events to publish. A new ``epoch`` counts, as the log may have been restored.
 
-        The log of a new market is empty until its first worker has started it.
+        A new market's log is empty until a worker starts the market for the first time.
         """
         return length > 0 and (length != self.position or epoch != self._epoch or self._redaction is None)
 
     async def publish_next(self, epoch: int) -> int:
-        """Publish at most one batch of events, and return by how many events the position has advanced.
+        """Publish at most one batch, and return the number of events by which the position advanced.
 
-        After an error, the next call first finds the resume point. Events that it finds already published count too.
+        After an error, the next call finds the resume point first. Events found to be already published also count.
 
         Raises:
-            FeedError: The log is outdated, or has no secret yet.
+            FeedError: The log is behind the feed, or does not contain a secret yet.
         """
-        # The redaction is put back only on success, so that any failure makes the next call resume.
+        # Restore the redaction only on success, so that any failure forces the next call to resume.
         redaction = self._redaction
         self._redaction = None
         resumed = redaction is None or epoch != self._epoch
@@ -128,7 +128,7 @@ class MarketFeed:
                 self._redaction = redaction
                 return self.position - old_position
 
-        # Read the last published event too: a failover or a restore can have replaced it.
+        # Also read the last published event, because a failover or restore may have replaced it.
         events = await self._log.read_batch(max(self.position - 1, 0), MAX_BATCH)
         if self.position:
             if not self._published.matches_first(events):
@@ -143,7 +143,7 @@ class MarketFeed:
                 messages = [self._build_message(event, redaction) for event in events]
                 await _publish_batch(self._target.client, messages)
             except AlreadyPublished:
-                if resumed:  # a second attempt at once would fail too
+                if resumed:  # an immediate retry would also fail
                     raise
                 return 0
 
@@ -160,7 +160,7 @@ class MarketFeed:
         return FeedRedaction(await self._read_secret(), self._published.decimals)
 
     async def _read_secret(self) -> bytes:
-        """Return the market's secret. A market whose log holds none gets one at its next start."""
+        """Read the market's secret from its log. If there is none, the market generates one at its next start."""
         async for event in self._log.read():
             if secret := event.market_opened.secret or event.market_resumed.secret:
                 return bytes(secret)
@@ -178,18 +178,18 @@ class MarketFeed:
 # --- All markets
 
 
-# One query finds the new events of all markets. The workers have nothing to do for the feed.
+# A single polling query detects new events in all markets, so the feed adds no load to the workers.
 CHECK_EVERY_S = 0.1
 RETRY_AFTER_S = 1.0
-# Markets that publish at the same time. The servers of NATS accept 50 open batches for a stream.
+# How many markets can publish concurrently. NATS allows 50 open batches per stream.
 MARKETS_AT_A_TIME = 16
 TEMPORARY_ERRORS = (*DATABASE_ERRORS, NatsClientError, OSError, TimeoutError)
-# Errors whose messages say what to do, and contain no personal data.
+# Errors whose messages are actionable and contain no personal data.
 EXPLAINED_ERRORS = (DispatchError, BatchRefused, FeedError)
 
 
 class Feed:
-    """Publishes the markets with these ids, or all markets if there are none. New markets are found automatically."""
+    """The publisher for the markets in ``only``, or all markets by default. It discovers new markets automatically."""
 
     def __init__(self, pool: asyncpg.Pool, target: Target, metrics: FeedMetrics, only: Collection[str] = ()) -> None:
         self._pool = pool
@@ -203,7 +203,7 @@ class Feed:
 
     @property
     def ready(self) -> bool:
-        """Return whether the feed has reached NATS and the database in the last seconds."""
+        """Return whether the feed is connected to NATS and has reached the database in the last few seconds."""
         return self._target.client.is_connected and time.monotonic() - self._checked_s < 10 * RETRY_AFTER_S
 
     async def run(self) -> None:
@@ -222,7 +222,7 @@ class Feed:
                 await asyncio.sleep(CHECK_EVERY_S)
 
     async def _read_log_ends(self) -> dict[str, tuple[int, int]]:
-        """Return the epoch and the length of each market's log. Wait until the database responds and has its schema."""
+        """Return each market's log epoch and length, retrying until the database is reachable and migrated."""
         has_logged = False
         while True:
             try:
@@ -236,7 +236,7 @@ class Feed:
             await asyncio.sleep(RETRY_AFTER_S)
 
     def _follow(self, group: asyncio.TaskGroup, market_id: str, epoch: int, length: int) -> None:
-        """Publish a market's new events, unless that is in progress."""
+        """Update a market's lag metrics, and start publishing its new events unless a task is already doing so."""
         feed = self._feeds.get(market_id)
         if feed is None:
             feed = MarketFeed(LogReader(self._pool, market_id), self._target)

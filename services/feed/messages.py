@@ -32,20 +32,20 @@ from services.feed.streams import ConsumerLost, FeedError, event_subject, follow
 Format = Literal["json", "protobuf"]
 CONTENT_TYPES: dict[Format, str] = {"json": "application/json", "protobuf": "application/protobuf"}
 
-# Headers. The servers of NATS drop a second message with the same id.
+# Headers. NATS deduplicates messages by ID.
 MESSAGE_ID = "Nats-Msg-Id"
 CONTENT_TYPE = "Content-Type"
-# The jobs that an event concerns, so that readers can process events of different jobs at the same time.
+# The jobs that an event concerns, so that consumers can process events for different jobs in parallel.
 JOBS = "Gig-Jobs"
-# Says that the body lacks the content of the event, because it is too large for the servers of NATS.
+# Indicates that the event's content was omitted from the body because it exceeds the NATS payload limit.
 WITHOUT_CONTENT = "Gig-Without-Content"
-# Bytes that the headers need beside the body.
+# The number of bytes reserved for headers.
 HEADER_BYTES = 4096
 
 
 @dataclass(frozen=True, slots=True)
 class Message:
-    """A message for NATS."""
+    """An outgoing NATS message."""
 
     subject: str
     body: bytes
@@ -55,7 +55,7 @@ class Message:
 def build_feed_message(
     market_id: str, event: events_pb.Event, form: Format, max_bytes: int, branch: int = 0
 ) -> Message:
-    """Return the message for a redacted event. The body is at most about ``max_bytes`` long."""
+    """Build the message for a redacted event, omitting its content if the message would exceed ``max_bytes``."""
     kind = event.WhichOneof("body") or ""
     headers = {MESSAGE_ID: message_id(market_id, event.sequence, branch), CONTENT_TYPE: CONTENT_TYPES[form]}
     if jobs := _find_job_ids(event):
@@ -73,30 +73,30 @@ def build_feed_message(
 
 
 def message_id(market_id: str, sequence: int, branch: int = 0) -> str:
-    """Return the id of an event's message. ``branch``: how often the log has lost published events."""
+    """Return an event's message ID. ``branch`` is the number of times the log has lost published events."""
     return f"{market_id}:{branch}:{sequence}" if branch else f"{market_id}:{sequence}"
 
 
 def parse_branch(headers: Mapping[str, str]) -> int:
-    """Return the branch in the id of a message."""
+    """Return the branch number from a message's ID header."""
     _, *branch, _ = headers[MESSAGE_ID].split(":")
     return int(branch[0]) if branch else 0
 
 
 def parse_sequence(headers: Mapping[str, str] | None) -> int:
-    """Return the sequence of the event that a message contains."""
+    """Return the event sequence number from a message's ID header."""
     return int((headers or {})[MESSAGE_ID].rpartition(":")[2])
 
 
 def body_to_json(subject: str, headers: Mapping[str, str], body: bytes) -> bytes:
-    """Return the body of a message as JSON."""
+    """Return a message body as JSON, converting it from protobuf if necessary."""
     if headers[CONTENT_TYPE] == CONTENT_TYPES["json"]:
         return body
     return _encode(parse_subject_market(subject), events_pb.Event.FromString(body), "json")
 
 
 def parse_event(headers: Mapping[str, str], body: bytes) -> events_pb.Event:
-    """Return the event of a message."""
+    """Decode the event in a message."""
     if headers[CONTENT_TYPE] == CONTENT_TYPES["protobuf"]:
         return events_pb.Event.FromString(body)
 
@@ -117,7 +117,7 @@ def _encode(market_id: str, event: events_pb.Event, form: Format) -> bytes:
 
 
 def _find_job_ids(event: events_pb.Event) -> list[str]:
-    """Return the jobs that an event is about, each once."""
+    """Return the distinct IDs of the jobs that an event concerns."""
     if jobs := get_event_job_ids(event):
         return [*dict.fromkeys(jobs)]
     if EVENT_KINDS[event.WhichOneof("body") or ""].subject is Subject.JOB:
@@ -129,16 +129,16 @@ def _find_job_ids(event: events_pb.Event) -> list[str]:
 
 
 async def read_events(client: Client, filters: Sequence[str], since: timedelta | int | None) -> AsyncGenerator[Msg]:
-    """Yield messages whose subject matches one of the filters, and wait for new ones without end.
+    """Yield messages whose subject matches any of the filters, waiting indefinitely for new ones.
 
     Args:
-        client: An open connection to NATS.
-        filters: Subjects, which may have wildcards.
-        since: Where to start, as a time before now or as an event's sequence in its market. None begins with the next
-            event.
+        client: An open NATS connection.
+        filters: The subjects to match, which may contain wildcards.
+        since: Where to start: a duration before now, or an event's sequence number within its market. If None, start
+            with the next event.
 
     Raises:
-        FeedError: There is no stream.
+        FeedError: The stream does not exist.
     """
     config = ConsumerConfig(filter_subjects=[*filters], ack_policy=AckPolicy.NONE, deliver_policy=DeliverPolicy.NEW)
     if isinstance(since, timedelta):
@@ -156,7 +156,7 @@ async def read_events(client: Client, filters: Sequence[str], since: timedelta |
             raise FeedError(f"there is no stream {streams.EVENTS}: start `gig feed run`") from None
 
         stream_sequence = delivered.stream_seq if delivered else 0
-        with suppress(ConsumerLost):  # the caller was busy for long, as in `gig feed tail | less`
+        with suppress(ConsumerLost):  # the caller stalled for too long, as in `gig feed tail | less`
             async for messages in follow_messages(reader, temporary=True):
                 for message in messages:
                     stream_sequence = message.metadata.sequence.stream

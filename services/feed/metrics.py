@@ -6,7 +6,7 @@ from prometheus_client import CollectorRegistry, Counter, Gauge
 
 
 class FeedMetrics:
-    """Metrics of `gig feed run`, by market."""
+    """Per-market metrics for `gig feed run`."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self.errors = Counter(

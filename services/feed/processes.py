@@ -26,18 +26,18 @@ from services.runtime.tasks import end_tasks, run_together
 
 log = logging.getLogger(__name__)
 
-# A market uses one of these connections while the feed reads its log.
+# Each market uses one of these connections while the feed is reading its log.
 DATABASE_CONNECTIONS = 4
-# The role in the cluster.
+# The feed's role in the cluster.
 FEED: Final = "feed"
-# The user of the NATS servers that may publish and read events.
+# The NATS user with permission to publish and read events.
 USER = "feed"
 SIGNALS = (signal.SIGTERM, signal.SIGINT)
 CHECK_EVERY_S = 1.0
 
 
 async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Format) -> None:
-    """Publish the events of markets, or of all if ``markets`` is empty, until a signal ends the process."""
+    """Publish events from ``markets`` (all markets if empty) until the process receives a stop signal."""
     registry = make_process_registry()
     async with nats_connection(settings, FEED, USER) as client:
         context = client.jetstream()
@@ -61,9 +61,9 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
 
 
 async def run_until_stopped(client: Client, work: Coroutine[Any, Any, None]) -> None:
-    """Run ``work`` until it ends or the process gets SIGTERM or SIGINT. Raises the error that ended it.
+    """Run ``work`` until it finishes or the process receives SIGTERM or SIGINT, propagating any error it raises.
 
-    Raises FeedError if NATS closes the connection for good, for example because the user was removed.
+    Raises FeedError if NATS closes the connection permanently, for example because the user was removed.
     """
     loop = asyncio.get_running_loop()
     stop = asyncio.Event()

@@ -23,33 +23,33 @@ log = logging.getLogger(__name__)
 
 EVENTS = "GIG_EVENTS"
 EVENT_SUBJECTS = "gig.events"
-# A key-value bucket: how far the feed has published each market.
+# The key-value bucket that stores each market's last published position.
 CHECKPOINTS = "gig-feed"
 
 ANY = "*"
 
 
 def parse_subject_market(subject: str) -> str:
-    """Return the market of an event's subject."""
+    """Extract the market ID from an event subject."""
     return subjects.unescape_market_id(subject.split(".")[2])
 
 
 def event_subject(market_id: str, kind: str) -> str:
-    """Return the subject of a market's events of one kind."""
+    """Return the subject for one kind of event in a market."""
     return f"{EVENT_SUBJECTS}.{subjects.escape_market_id(market_id)}.{kind}"
 
 
 def filter_subjects(markets: Collection[str], kinds: Collection[str]) -> list[str]:
-    """Return the subjects of these markets' events of these kinds. An empty collection means all."""
+    """Return subject filters for the given markets and event kinds. An empty collection matches everything."""
     return [event_subject(market_id, kind) for market_id in markets or (ANY,) for kind in kinds or (ANY,)]
 
 
 # --- Creating
 
 DAY_S = 24 * 3600.0
-# The replica counts to try, in order: a cluster of NATS servers allows three, a single server only one.
+# The replica counts to try, in order: a NATS cluster supports three, a single server only one.
 REPLICAS = (3, 1)
-# The server drops a message whose id it has received within this time.
+# NATS drops a message if it has already seen the same ID within this window.
 DUPLICATE_WINDOW_S = 120.0
 EVENTS_CONFIG = api.StreamConfig(
     name=EVENTS,
@@ -65,11 +65,11 @@ EVENTS_CONFIG = api.StreamConfig(
 
 
 class FeedError(RuntimeError):
-    """The change feed cannot work. The message says what to do."""
+    """The change feed cannot run. The message explains how to fix the problem."""
 
 
 async def open_stream(context: JetStreamContext, config: api.StreamConfig) -> None:
-    """Create a stream if it does not exist. Raise FeedError if that fails, or if the existing one cannot be used."""
+    """Create a stream if it does not exist. Raises FeedError if creation fails or the existing stream is unsuitable."""
     assert config.name is not None
     try:
         actual_config = (await context.stream_info(config.name)).config
@@ -87,7 +87,7 @@ async def _create(context: JetStreamContext, config: api.StreamConfig) -> api.St
     for replicas in REPLICAS:
         try:
             return (await context.add_stream(config, num_replicas=replicas)).config
-        except (BadRequestError, ServerError) as error:  # too few servers for the replicas, or too little space
+        except (BadRequestError, ServerError) as error:  # not enough servers for the replicas, or not enough storage
             reason = _describe(error)
 
     raise FeedError(
@@ -97,7 +97,7 @@ async def _create(context: JetStreamContext, config: api.StreamConfig) -> api.St
 
 
 async def open_bucket(context: JetStreamContext, name: str) -> KeyValue:
-    """Return a key-value bucket, and create it if it does not exist. Raises FeedError."""
+    """Open a key-value bucket, creating it if necessary. Raises FeedError."""
     try:
         return await context.key_value(name)
     except NotFoundError:
@@ -118,16 +118,16 @@ def _describe(error: APIError) -> str:
 # --- Reading
 
 
-# The most messages in one fetch request, and the seconds that a request waits for the first message.
+# The maximum number of messages per fetch, and how many seconds a fetch waits for its first message.
 BATCH = 500
 WAIT_S = 5.0
-# A request for several messages ends only when it has all of them, or after this time.
+# A multi-message fetch returns only once the batch is full or this timeout expires.
 BATCH_WAIT_S = 0.02
 RETRY_AFTER_S = 1.0
 
 
 class ConsumerLost(RuntimeError):
-    """NATS has removed a temporary consumer, because nobody read from it for some seconds."""
+    """NATS deleted a temporary consumer after a few seconds of inactivity."""
 
 
 async def follow_messages(
@@ -135,7 +135,7 @@ async def follow_messages(
 ) -> AsyncIterator[list[Msg]]:
     """Yield a consumer's messages forever: one message as soon as it arrives, then any backlog in batches.
 
-    ``temporary``: whether to raise ConsumerLost if NATS has removed the consumer.
+    If ``temporary`` is true, raise ConsumerLost when NATS deletes the consumer.
     """
     count = 1
     while True:
@@ -143,7 +143,7 @@ async def follow_messages(
         fetch_task = asyncio.ensure_future(reader.fetch(count, timeout=timeout_s))
         fetch_task.add_done_callback(_note_error)
         try:
-            # asyncio.wait_for of Python 3.11, which ``fetch`` uses, can lose a cancellation. asyncio.wait cannot.
+            # ``fetch`` uses asyncio.wait_for, which can swallow a cancellation in Python 3.11. asyncio.wait cannot.
             await asyncio.wait([fetch_task])
             messages = fetch_task.result()
         except asyncio.CancelledError:
@@ -164,7 +164,7 @@ async def follow_messages(
 
 
 async def read_stored_messages(context: JetStreamContext, stream: str, subject: str) -> AsyncIterator[list[Msg]]:
-    """Yield the messages that a stream has for a subject, several at a time, oldest first."""
+    """Yield a stream's stored messages for a subject in batches, oldest first."""
     config = ConsumerConfig(filter_subjects=[subject], ack_policy=AckPolicy.NONE)
     reader = await context.pull_subscribe("", stream=stream, config=config)
     if not (await reader.consumer_info()).num_pending:
@@ -181,12 +181,12 @@ async def _is_lost(reader: JetStreamContext.PullSubscription) -> bool:
         await reader.consumer_info()
     except NotFoundError:
         return True
-    except NatsClientError:  # NATS does not respond
+    except NatsClientError:  # NATS is not responding
         return False
     return False
 
 
 def _note_error(fetch_task: asyncio.Future[list[Msg]]) -> None:
-    """Read the error of a request that nobody waits for any more, so that asyncio does not report it."""
+    """Retrieve an abandoned fetch's exception, so that asyncio does not log it as unhandled."""
     if not fetch_task.cancelled():
         fetch_task.exception()

@@ -11,22 +11,22 @@ from dispatcher.market.job_model.parameters import position_limit_us
 from dispatcher.market.travel.live_etas import MAX_POSITION_AGE_US
 from gig.v1.policy_pb2 import Policy
 
-# The longest interval, in market time. Keep it well below the 40 s after which a silent stream is closed.
+# The maximum interval, in market time. Keep it well below the 40 s idle timeout for streams.
 MAX_INTERVAL_US = 20 * SECOND
-# Slowing a smaller fleet down would not relieve the server.
+# Throttling a smaller fleet would not noticeably reduce the load.
 MIN_COURIERS = 200
-# Reconnections that a slow machine can accept per second, beside its other work.
+# The number of reconnections per second that a slow machine can accept on top of its other work.
 RECONNECTS_PER_S = 100
-# Ordinary backoff spreads a smaller window well enough.
+# For shorter windows, ordinary backoff spreads out reconnections well enough.
 MIN_WINDOW_S = 8
 MAX_WINDOW_S = 45
 
 
 def choose_upload_interval(pressure: float, couriers_online: int, policy: Policy, speed: float) -> Duration | None:
-    """Return the wall time that an app should leave between location batches, or None if there is no need to wait.
+    """Return the wall-clock interval that an app should leave between location batches, or None if unthrottled.
 
     The interval is at most a third of the shortest time after which the policy treats a courier as stale or silent. It
-    is random, because apps that are slowed down at the same moment would otherwise keep uploading in bursts.
+    is jittered, because apps that are throttled at the same moment would otherwise keep uploading in bursts.
 
     Args:
         pressure: ``LoopMonitor.pressure``, from 0 to 1.
@@ -44,6 +44,6 @@ def choose_upload_interval(pressure: float, couriers_online: int, policy: Policy
 
 
 def choose_reconnect_window(couriers_online: int) -> Duration | None:
-    """Return the wall time over which the fleet should reconnect after an outage, or None if it is small."""
+    """Return the wall-clock window over which to stagger reconnections after an outage, or None for a small fleet."""
     window_s = min(couriers_online // RECONNECTS_PER_S, MAX_WINDOW_S)
     return Duration(seconds=window_s) if window_s > MIN_WINDOW_S else None

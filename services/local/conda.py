@@ -16,30 +16,30 @@ CONDA_CHANNEL = "conda-forge"
 
 
 class InstallationFailed(RuntimeError):
-    """A program cannot be installed."""
+    """A package could not be installed."""
 
 
 async def install_package(name: str, versions: str, install_root: Path, channel: str) -> Path:
-    """Install the newest suitable release of a package, and return the folder with its programs.
+    """Install the latest matching release of a package, and return its ``bin`` directory.
 
-    If it is installed already, nothing changes. A cancelled installation leaves no programs that a server would use.
+    Do nothing if that release is already installed. Cancellation never leaves a partial installation in use.
 
     Args:
-        name: The name of the package.
-        versions: The suitable versions, such as ``18.*``.
-        install_root: Gets a folder for each version.
+        name: The package name.
+        versions: A version specifier, such as ``18.*``.
+        install_root: The parent directory, which has one subdirectory per version.
         channel: The conda channel to install from.
 
     Raises:
-        InstallationFailed: Its message names the cause.
-        ModuleNotFoundError: The extra is missing.
+        InstallationFailed: The installation failed. The message gives the cause.
+        ModuleNotFoundError: The ``postgres`` extra is not installed.
     """
     if find_spec("rattler") is None:
         raise ModuleNotFoundError("No module named 'rattler'", name="rattler")
 
     try:
         install_root.mkdir(parents=True, exist_ok=True)
-        # Use a child process that is killed at the end, because rattler's threads can crash Python while it exits.
+        # Use a child process that is killed afterwards, because rattler's threads can crash Python during exit.
         with TemporaryDirectory(dir=install_root, ignore_cleanup_errors=True) as scratch, ProcessPool(1) as pool:
             installation = pool.submit(_install, name, versions, channel, install_root, Path(scratch))
             return await asyncio.wrap_future(installation)
@@ -48,7 +48,7 @@ async def install_package(name: str, versions: str, install_root: Path, channel:
 
 
 def _install(name: str, versions: str, channel: str, install_root: Path, scratch: Path) -> Path:
-    os.umask(0o022)  # other users can run the programs
+    os.umask(0o022)  # let other users run the executables
     try:
         return asyncio.run(_download(name, versions, channel, install_root, scratch))
     except Exception as error:  # rattler's errors have no common base class
@@ -57,8 +57,8 @@ def _install(name: str, versions: str, channel: str, install_root: Path, scratch
 
 
 async def _download(name: str, versions: str, channel: str, install_root: Path, scratch: Path) -> Path:
-    """Install into the scratch folder, and move the complete installation to its place."""
-    import rattler  # only in the child: the import would hold up the calls of a server
+    """Install into the scratch directory, then move the finished installation into place."""
+    import rattler  # only in the child, because the import would block a server's requests
 
     cache = scratch / "cache"
     unfinished = scratch / name
@@ -74,7 +74,7 @@ async def _download(name: str, versions: str, channel: str, install_root: Path, 
 
     destination = install_root / version
     if not destination.exists():
-        # The programs contain the path of their folder, so they must know the final one.
+        # The installation path is embedded in the executables, so give them the final one.
         await rattler.install(records, unfinished, cache_dir=cache, alternative_target_prefix=destination)
         move_into_place(unfinished, destination)
     return destination / "bin"

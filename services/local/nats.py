@@ -31,7 +31,7 @@ User = Literal["edge", "worker", "feed", "operator"]
 
 @dataclass(frozen=True, slots=True)
 class TlsFiles:
-    """PEM files that turn on TLS for clients. ``client_ca``: authorities of the certificates that clients must have."""
+    """The PEM files that enable TLS for clients. If ``client_ca`` is set, clients need a certificate signed by it."""
 
     certificate: Path
     key: Path
@@ -40,7 +40,7 @@ class TlsFiles:
 
 @dataclass(slots=True, kw_only=True)
 class _Server:
-    """One server, with its ports and its process."""
+    """A single NATS server's ports and process."""
 
     name: str
     folder: Path
@@ -51,15 +51,15 @@ class _Server:
 
 
 class LocalNats:
-    """NATS servers on free ports of this machine, with JetStream in ``folder``.
+    """A group of local NATS servers on free ports, with JetStream storage in ``folder``.
 
-    Start them in the main thread: they end when the thread that started them ends.
+    Start the servers from the main thread, because they are terminated when the thread that started them exits.
 
     Args:
-        folder: Gets a folder for each server, with its configuration, log and data.
+        folder: The parent directory for each server's configuration, log and data.
         servers: 1, or 3 for a cluster that survives the loss of one server.
-        tls: The files that turn on TLS for clients.
-        advertises: Whether clients get the addresses of all servers from each one.
+        tls: The files that enable TLS for clients.
+        advertises: Whether each server advertises the other servers' addresses to clients.
     """
 
     def __init__(self, folder: Path, servers: int = 1, tls: TlsFiles | None = None, *, advertises: bool = True) -> None:
@@ -70,20 +70,20 @@ class LocalNats:
         self._routes_password = f"local{secrets.token_hex(16)}"
 
     def urls(self, user: User = "operator", ports: Sequence[int] = ()) -> str:
-        """Return the value of the setting nats for a process that connects as this user.
+        """Return the value of the ``nats`` setting for a process that connects as ``user``.
 
-        ``ports``: the ports of relays to connect through, instead of the servers' own ports.
+        Pass ``ports`` to connect through relays instead of directly to the servers.
         """
         scheme = "tls" if self._tls else "nats"
         return ",".join(f"{scheme}://{user}:{self._passwords[user]}@{HOST}:{port}" for port in ports or self.ports)
 
     @property
     def ports(self) -> list[int]:
-        """The ports for clients, one for each server."""
+        """Return each server's client port."""
         return [server.client_port for server in self._servers]
 
     def start(self) -> None:
-        """Start the servers, and return when streams can be created. Raises NatsError."""
+        """Start the servers, and wait until JetStream is ready. Raises NatsError."""
         try:
             for server in self._servers:
                 self._spawn(server)
@@ -94,7 +94,7 @@ class LocalNats:
             raise
 
     def stop(self) -> None:
-        """Stop the servers that run."""
+        """Stop all running servers."""
         running = [server.process for server in self._servers if server.process is not None]
         for process in running:
             process.terminate()
@@ -107,27 +107,27 @@ class LocalNats:
                 process.wait()
 
     def kill(self, number: int) -> None:
-        """End a server at once, as a crash does."""
+        """Kill a server immediately, simulating a crash."""
         process = self._servers[number].process
         assert process is not None, "start it first"
         process.kill()
         process.wait()
 
     def restart(self, number: int) -> None:
-        """Start a server that has ended, with its data and at its address. Raises NatsError."""
+        """Restart a stopped server with the same data and address, and wait until it is ready. Raises NatsError."""
         self.respawn(number)
         self._wait_until_ready(self._servers[number])
 
     def respawn(self, number: int) -> None:
-        """Start a server that has ended, and return before it is ready."""
+        """Restart a stopped server without waiting for it to be ready."""
         self._spawn(self._servers[number])
 
     def is_healthy(self, number: int) -> bool:
-        """Return whether a server runs without a problem."""
+        """Return whether a server passes its health check."""
         return _is_healthy(self._servers[number].monitor_port)
 
     def find_connected_server(self, process_name: str) -> int:
-        """Return the number of the server that a process is connected to. Raises LookupError."""
+        """Return the index of the server that a process is connected to. Raises LookupError."""
         for number, server in enumerate(self._servers):
             body = _fetch_monitoring_page(server.monitor_port, "/connz?limit=10000")
             if not body:
@@ -144,7 +144,7 @@ class LocalNats:
 
         server.folder.mkdir(parents=True, exist_ok=True)
         config_file = server.folder / "nats.conf"
-        config_file.touch(mode=0o600)  # it holds a password
+        config_file.touch(mode=0o600)  # it contains a password
         config_file.write_text(self._build_config(server), "utf-8")
 
         passwords = {f"NATS_{user.upper()}_PASSWORD": password for user, password in self._passwords.items()}
@@ -155,12 +155,12 @@ class LocalNats:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                process_group=0,  # Ctrl-C must not reach it: its parent stops it last
+                process_group=0,  # shield it from Ctrl-C, so that the parent can stop it last
                 preexec_fn=end_with_parent(signal.SIGTERM),
             )
 
     def _build_config(self, server: _Server) -> str:
-        """Return the server's configuration. JSON values are valid in it."""
+        """Return the contents of a server's configuration file. The NATS format accepts JSON values."""
         settings: dict[str, object] = {
             "server_name": server.name,
             "listen": f"{HOST}:{server.client_port}",
@@ -189,7 +189,7 @@ class LocalNats:
         return "\n".join([*lines, PERMISSIONS.read_text("utf-8-sig")])
 
     def _wait_until_ready(self, server: _Server) -> None:
-        """Return when the server reports that JetStream works. In a cluster, that requires an elected leader."""
+        """Wait until the server reports that JetStream is ready. In a cluster, that requires an elected leader."""
         assert server.process is not None
         deadline = time.monotonic() + START_LIMIT_S
         while server.process.poll() is None and time.monotonic() < deadline:
@@ -203,12 +203,11 @@ class LocalNats:
 
 
 def _is_healthy(monitor_port: int) -> bool:
-    """Return whether a server reports no problem."""
     return _fetch_monitoring_page(monitor_port, "/healthz") is not None
 
 
 def _fetch_monitoring_page(monitor_port: int, path: str) -> bytes | None:
-    """Return the body of a server's monitoring page, or None if the server does not respond or reports a problem."""
+    """Return the body of a server's monitoring page, or None if the server is unreachable or returns an error."""
     connection = HTTPConnection(HOST, monitor_port, timeout=1)
     try:
         connection.request("GET", path)

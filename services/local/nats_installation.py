@@ -23,24 +23,24 @@ from services.local.nats_programs import INSTALLED, MIN_VERSION, PROGRAM, list_i
 from services.runtime.nats import NatsError
 
 MIRROR = "https://deb.debian.org/debian"
-# The release whose package is recent enough. Its programs run with glibc 2.34 or newer.
+# The Debian release with a recent enough package. Its binaries need glibc 2.34 or newer.
 RELEASE = "forky"
 # Maps Linux's architecture names to Debian's.
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
-TIMEOUT_S = 30.0  # for a server that sends nothing
+TIMEOUT_S = 30.0  # socket timeout, in case the mirror stalls
 
-# Keeps one thread from starting a child while another writes the program. The child would inherit the open file, and
-# Linux refuses to run a program that is open for writing.
+# Prevents one thread from forking while another is writing the executable. The child would inherit the open file, and
+# Linux cannot execute a file that is open for writing.
 _FORK_LOCK = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
 class Package:
-    """What the index of a mirror says about a package.
+    """A package's entry in a mirror's index.
 
     Attributes:
-        path: Relative to the mirror.
-        size: In bytes.
+        path: The package file's path, relative to the mirror.
+        size: The file size, in bytes.
     """
 
     version: str
@@ -50,16 +50,16 @@ class Package:
 
 
 def install_nats(mirror: str = MIRROR, update: bool = False) -> Path:
-    """Install nats-server if it is not installed, and return its path.
+    """Install nats-server if necessary, and return its path.
 
-    An interrupted installation leaves no program that a server would use.
+    An interruption never leaves a partial installation in use.
 
     Args:
-        mirror: The URL of a mirror of Debian.
-        update: Whether to look for a newer version.
+        mirror: The URL of a Debian mirror.
+        update: Whether to check for a newer version.
 
     Raises:
-        NatsError: The program cannot be installed.
+        NatsError: The installation failed.
     """
     with _FORK_LOCK:
         if not update:
@@ -69,7 +69,7 @@ def install_nats(mirror: str = MIRROR, update: bool = False) -> Path:
 
     try:
         return _install(mirror)
-    # ValueError: a damaged package. LookupError: a package without the program.
+    # ValueError means a corrupt package, and LookupError a missing package or executable.
     except (OSError, EOFError, HTTPException, lzma.LZMAError, tarfile.TarError, ValueError, LookupError) as error:
         if isinstance(error, HTTPError):
             error.close()
@@ -89,7 +89,7 @@ def _install(mirror: str) -> Path:
     with urlopen(index_url, timeout=TIMEOUT_S) as response, lzma.open(response, "rt", encoding="utf-8-sig") as lines:
         package = find_package(lines)
 
-    folder = INSTALLED / package.version.rpartition(":")[2]  # without Debian's epoch, such as "1:"
+    folder = INSTALLED / package.version.rpartition(":")[2]  # strip the Debian epoch, such as "1:"
     if not (folder / PROGRAM).exists():
         content = extract_program(_download(f"{mirror}/{package.path}", package))
         INSTALLED.mkdir(parents=True, exist_ok=True)
@@ -99,7 +99,7 @@ def _install(mirror: str) -> Path:
 
 
 def find_package(lines: Iterable[str]) -> Package:
-    """Return the entry of nats-server in an index, in which an empty line ends each entry. Raises LookupError."""
+    """Find nats-server in a package index, whose entries are separated by blank lines. Raises LookupError."""
     fields: dict[str, str] = {}
     for line in lines:
         if line != "\n":
@@ -114,7 +114,7 @@ def find_package(lines: Iterable[str]) -> Package:
 
 
 def _download(url: str, package: Package) -> bytes:
-    """Return the content of a package. Raises ValueError if it differs from what the index says."""
+    """Download a package. Raises ValueError if its size or checksum does not match the index."""
     with urlopen(url, timeout=TIMEOUT_S) as response:
         content: bytes = response.read(package.size + 1)
     if len(content) != package.size or hashlib.sha256(content).hexdigest() != package.sha256:
@@ -123,7 +123,7 @@ def _download(url: str, package: Package) -> bytes:
 
 
 def extract_program(package: bytes) -> bytes:
-    """Return the program in a package of Debian: an archive that contains the archive data.tar."""
+    """Extract the executable from a Debian package, which is an ar archive containing data.tar."""
     data = next((member for name, member in _read_ar_members(BytesIO(package)) if name.startswith("data.tar")), b"")
     with tarfile.open(fileobj=BytesIO(data)) as archive:
         for member in archive:
@@ -135,7 +135,7 @@ def extract_program(package: bytes) -> bytes:
 
 
 def _read_ar_members(archive: IO[bytes]) -> Iterator[tuple[str, bytes]]:
-    """Yield the names and contents of the files in an ar archive. Each has a header of 60 bytes and an even length."""
+    """Yield each ar archive member's name and content. Members have a 60-byte header and are padded to even length."""
     archive.seek(len(b"!<arch>\n"))
     while header := archive.read(60):
         size = int(header[48:58])
@@ -144,13 +144,13 @@ def _read_ar_members(archive: IO[bytes]) -> Iterator[tuple[str, bytes]]:
 
 
 def _install_program(content: bytes, staging: Path, destination: Path) -> None:
-    """Write the program into a staging folder, check that it runs, and move the folder to its destination."""
+    """Write the executable to a staging directory, check that it runs, and move the directory into place."""
     staging.mkdir()
     program = staging / PROGRAM
     with _FORK_LOCK:
         program.write_bytes(content)
         for path in (staging, program):
-            path.chmod(0o755)  # other users can run it too
+            path.chmod(0o755)  # let other users run it
         if read_version(program) < MIN_VERSION:
             raise ValueError("the program does not run on this system, which may have another C library")
 

@@ -12,15 +12,15 @@ from services.local.installations import get_installation_folder, list_newest_fi
 from services.runtime.nats import NatsError
 
 PROGRAM = "nats-server"
-# The oldest version that accepts the change feed's atomic batches, as major and minor number.
+# The oldest (major, minor) version that supports the change feed's atomic batches.
 MIN_VERSION = (2, 12)
 INSTALLED = get_installation_folder("nats")
-# Debian's folder for servers, which is not on the PATH of every user.
+# Where Debian installs servers. This directory is not on every user's PATH.
 SYSTEM = Path("/usr/sbin")
 
 
 def find_nats_server() -> Path:
-    """Return the path of nats-server: the one on PATH, or else the system's or the installed one. Raises NatsError."""
+    """Find a recent enough nats-server on PATH, in /usr/sbin or from `gig nats install`. Raises NatsError."""
     rejected = []
     for program in _find_candidates():
         version = read_version(program)
@@ -37,7 +37,7 @@ def find_nats_server() -> Path:
 
 
 def _find_candidates() -> Iterator[Path]:
-    """Yield the programs on this machine, in the order of preference."""
+    """Yield the nats-server executables on this machine, in order of preference."""
     if program := shutil.which(PROGRAM):
         yield Path(program)
     if (program := shutil.which(PROGRAM, path=str(SYSTEM))) is not None:
@@ -46,12 +46,12 @@ def _find_candidates() -> Iterator[Path]:
 
 
 def list_installed_programs() -> list[Path]:
-    """Return the programs that `gig nats install` has installed, the newest version first."""
+    """Return the executables installed by `gig nats install`, newest version first."""
     return list_newest_first(INSTALLED, PROGRAM)
 
 
 def read_version(program: Path) -> tuple[int, ...]:
-    """Return the version of a program as numbers, or an empty tuple if it does not run."""
+    """Return an executable's version as a tuple of integers, or an empty tuple if it fails to run."""
     try:
         result = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
     except OSError:

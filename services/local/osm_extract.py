@@ -17,7 +17,7 @@ from geo.travel.roads.building import Street
 from geo.travel.roads.files import RoadsError
 from geo.units import Floats
 
-# Values of the tag highway that name no street that exists today.
+# Values of the highway tag that do not represent a usable street.
 NOT_STREETS = {"proposed", "planned", "construction", "abandoned", "disused", "razed", "raceway", "no"}
 WATER_AREAS = (("natural", "water"), ("waterway", "riverbank"), ("landuse", "reservoir"))
 
@@ -26,9 +26,9 @@ class Landmark(NamedTuple):
     """A place, a waterway, a coastline or a body of water.
 
     Attributes:
-        geometry: A point, line or area, in latitudes and longitudes.
+        geometry: A point, line or polygon, in (latitude, longitude) coordinates.
         kind: "water" for an area, and otherwise a tag value such as "village", "river" or "coastline".
-        name: The name of a place.
+        name: The place name, if any.
     """
 
     geometry: shapely.Geometry
@@ -37,9 +37,9 @@ class Landmark(NamedTuple):
 
 
 def copy_extract(extract: Path, copy: Path) -> None:
-    """Copy an extract to an .osm.pbf file in the order that OSRM needs: nodes, ways, relations. Raises RoadsError.
+    """Copy an extract to an .osm.pbf file in the order OSRM requires: nodes, ways, relations. Raises RoadsError.
 
-    Exports of the Overpass API have the nodes after the ways.
+    Overpass API exports put the nodes after the ways.
     """
     with _translate_read_errors(extract), osmium.SimpleWriter(copy.absolute()) as writer:
         for kind in (osm.NODE, osm.WAY, osm.RELATION):
@@ -48,7 +48,7 @@ def copy_extract(extract: Path, copy: Path) -> None:
 
 
 def read_streets(extract: Path) -> list[Street]:
-    """Return the streets and footways of an extract. Raises RoadsError if the file cannot be read."""
+    """Return the streets and footways in an extract. Raises RoadsError if the file cannot be read."""
     locations = osmium.NodeLocationsForWays(osmium.index.create_map("flex_mem"))
     locations.ignore_errors()
 
@@ -61,9 +61,9 @@ def read_streets(extract: Path) -> list[Street]:
 
 
 def read_landmarks(extract: Path) -> Iterator[Landmark]:
-    """Yield the named places and the water of an extract written by ``copy_extract``. Raises RoadsError."""
+    """Yield the named places and water features in an extract written by ``copy_extract``. Raises RoadsError."""
     key_filter = osmium.filter.KeyFilter("place", "natural", "waterway", "landuse")
-    shores: list[set[int]] = []  # the ids of the ways around each body of water
+    shores: list[set[int]] = []  # the IDs of the ways that enclose each body of water
 
     with _translate_read_errors(extract):
         items: Iterable[Any] = osmium.FileProcessor(extract.absolute()).with_locations().with_filter(key_filter)
@@ -95,7 +95,7 @@ def _read_water_areas(extract: Path, shores: list[set[int]]) -> Iterator[Landmar
 
 
 def _split_way(way: osm.Way) -> Iterator[Street]:
-    """Yield the parts of a way that lie inside the extract."""
+    """Yield a Street for each section of a way that is inside the extract."""
     tags = way.tags
     if tags["highway"] in NOT_STREETS:
         return
@@ -114,7 +114,7 @@ def _split_way(way: osm.Way) -> Iterator[Street]:
 
 
 def _locate_parts(way: osm.Way) -> Iterator[Floats]:
-    """Yield the positions (n, 2) of each run of consecutive nodes that the extract contains."""
+    """Yield an (n, 2) coordinate array for each run of consecutive nodes that are present in the extract."""
     for has_location, nodes in groupby(way.nodes, lambda node: node.location.valid()):
         if not has_location:
             continue

@@ -35,7 +35,7 @@ from services.runtime.process import end_with_parent
 
 INSTALLED = get_installation_folder("osrm")
 VERSION = "26.10.0"
-# The makers' wheels for Linux, on x86-64 and on ARM. They are for Python 3.12, but their programs need no Python.
+# The official Linux wheels for x86-64 and ARM. They target Python 3.12, but their executables do not need Python.
 WHEEL_HASHES = (
     "840d6f82812eb9f9e17c71eb9083dfa15f3be2bfec4965c32aefa48b00d3a951",
     "df2d386949756b3de034662d2abb378ff1d60ee9b0d5e33c0da4080dc29164a4",
@@ -45,14 +45,14 @@ PROGRAMS = ("osrm-extract", "osrm-partition", "osrm-customize", "osrm-routed")
 
 @dataclass(frozen=True, slots=True)
 class Osrm:
-    """An installation of OSRM: the folder with its programs, and the folder with its profiles."""
+    """An OSRM installation, with the directories that contain its executables and its profiles."""
 
     programs: Path
     profiles: Path
 
 
 def find_osrm() -> Osrm | None:
-    """Return the OSRM that ``install_osrm`` has installed, or else the one on PATH, or else None."""
+    """Find an OSRM installation, preferring one made by ``install_osrm`` to one on PATH. Return None if not found."""
     folders = list_newest_first(INSTALLED, "bin")
     if program := shutil.which("osrm-routed"):
         folders.append(Path(program).resolve().parent)
@@ -65,9 +65,9 @@ def find_osrm() -> Osrm | None:
 
 
 def install_osrm() -> Osrm:
-    """Return OSRM, and install it from its makers' wheel first if it is missing. Raises RoadsError.
+    """Return an OSRM installation, installing the official wheel first if necessary. Raises RoadsError.
 
-    An interrupted installation leaves no programs that a server would use.
+    An interruption never leaves a partial installation in use.
     """
     if osrm := find_osrm():
         return osrm
@@ -86,7 +86,7 @@ def install_osrm() -> Osrm:
 
 
 def _download(folder: Path) -> Path:
-    """Download the wheel with pip, which knows this machine's index of packages and checks the hash."""
+    """Download the wheel with pip, which uses this machine's configured package index and verifies the hash."""
     requirements = folder / "requirements.txt"
     hashes = " ".join(f"--hash=sha256:{digest}" for digest in WHEEL_HASHES)
     requirements.write_text(f"osrm-bindings=={VERSION} {hashes}", "utf-8")
@@ -97,21 +97,21 @@ def _download(folder: Path) -> Path:
 
 
 def _unpack(wheel: Path) -> Path:
-    """Unpack the programs and profiles of a wheel beside it, check that they run, and return their folder."""
+    """Unpack the executables and profiles next to the wheel, check that OSRM runs, and return their directory."""
     prefixes = ("osrm/share/profiles/", *(f"osrm/bin/{name}" for name in PROGRAMS))
     with ZipFile(wheel) as archive:
         archive.extractall(wheel.parent, [name for name in archive.namelist() if name.startswith(prefixes)])
 
     folder = wheel.with_name("osrm")
     for path in (folder, *folder.rglob("*")):
-        path.chmod(0o755)  # other users can run it too
+        path.chmod(0o755)  # let other users run it
 
     _run("osrm-routed", [folder / "bin/osrm-routed", "--version"])
     return folder
 
 
 def _run(name: str, command: Sequence[str | Path], environment: dict[str, str] | None = None) -> None:
-    """Run a program to its end. Raises RoadsError with the end of its output if it fails."""
+    """Run a command to completion. If it fails, raise RoadsError with the last lines of its output."""
     result = subprocess.run(
         command,
         env=os.environ | (environment or {}),
@@ -126,44 +126,43 @@ def _run(name: str, command: Sequence[str | Path], environment: dict[str, str] |
 
 
 def describe_failure(code: int, output: bytes) -> str:
-    """Return why a program has ended, from its exit code and its output."""
+    """Describe why a process failed, based on its exit code and output."""
     if code == -signal.SIGKILL:
         return "it was killed, perhaps because the machine ran out of memory"
 
-    # Remove the escape codes for red text.
+    # Strip the ANSI colour codes.
     lines = output.decode(errors="replace").replace("\x1b[31m", "").replace("\x1b[0m", "").strip().splitlines()
     return " ".join(line.strip() for line in lines[-2:]) or f"exit code {code}"
 
 
 # --- Preparing
 
-# Wraps each of OSRM's profiles.
+# A wrapper around OSRM's built-in profiles.
 PROFILE_SCRIPT = Path(__file__).with_name("osrm_profile.lua")
 
 
 def get_graph_path(folder: Path, profile: Profile) -> Path:
-    """Return the path by which OSRM's programs name the files of a profile. ``folder``: that of a network."""
+    """Return the base path of a profile's OSRM files in a road network's directory."""
     return folder / f"{profile.name.lower()}.osrm"
 
 
 def prepare_graph(osrm: Osrm, extract: Path, folder: Path, profile: Profile, way_count: int) -> bool:
-    """Write OSRM's files of a profile into a folder.
+    """Build a profile's OSRM routing graph in a directory.
 
-    The files are for multi-level Dijkstra, because contraction hierarchies take far longer to prepare for a grid of
-    streets.
+    The graph uses multi-level Dijkstra, because contraction hierarchies take far longer to build for a street grid.
 
     Args:
         osrm: The installation to run.
         extract: An .osm.pbf file.
-        folder: The folder of the network.
+        folder: The road network's directory.
         profile: The profile to prepare.
-        way_count: About how many ways the extract has.
+        way_count: The approximate number of ways in the extract.
 
     Returns:
-        Whether the profile has any street.
+        Whether the extract has any streets for the profile.
 
     Raises:
-        RoadsError: One of OSRM's programs failed.
+        RoadsError: An OSRM command failed.
     """
     graph = get_graph_path(folder, profile)
     link = graph.with_suffix(".osm.pbf")  # OSRM names its files after the extract
@@ -184,21 +183,21 @@ def prepare_graph(osrm: Osrm, extract: Path, folder: Path, profile: Profile, way
 
     for name in ("osrm-partition", "osrm-customize"):
         _run(name, [osrm.programs / name, graph.absolute()])
-    shutil.copymode(f"{graph}.mldgr", f"{graph}.fileIndex")  # OSRM lets only the owner read this one
+    shutil.copymode(f"{graph}.mldgr", f"{graph}.fileIndex")  # OSRM makes this file readable only by its owner
     return True
 
 
 # --- Serving
 
-# The most places in one request for a table.
+# The maximum number of locations in one table request.
 MAX_TABLE_PLACES = 10_000
 CHECK_EVERY_S = 0.01
 
 
 def start_routed(osrm: Osrm, graph: Path, port: int, log: IO[bytes] | int) -> subprocess.Popen[bytes]:
-    """Start osrm-routed on a port of the loopback interface. It accepts connections when it has read its files.
+    """Start osrm-routed on a loopback port. It accepts connections once it has loaded its files.
 
-    It ends when the thread that started it ends. ``log`` gets its errors, but no requests: they hold positions.
+    It is killed when the calling thread exits. Errors go to ``log``, but requests do not, as they contain locations.
     """
     options = ["--algorithm", "MLD", "--ip", HOST, "--port", str(port), "--max-table-size", str(MAX_TABLE_PLACES)]
     return subprocess.Popen(
@@ -207,14 +206,14 @@ def start_routed(osrm: Osrm, graph: Path, port: int, log: IO[bytes] | int) -> su
         stdin=subprocess.DEVNULL,
         stdout=log,
         stderr=log,
-        process_group=0,  # Ctrl-C must not reach it: its parent stops it last
+        process_group=0,  # shield it from Ctrl-C, so that the parent can stop it last
         preexec_fn=end_with_parent(signal.SIGKILL),
     )
 
 
 @contextmanager
 def run_routed(osrm: Osrm, graph: Path) -> Iterator[str]:
-    """Run osrm-routed on a free port during a block, and yield its URL. Raises RoadsError."""
+    """Run osrm-routed on a free port for the duration of the block, and yield its URL. Raises RoadsError."""
     port = free_port()
     with TemporaryFile() as log, start_routed(osrm, graph, port, log) as process:
         try:
@@ -230,23 +229,23 @@ def run_routed(osrm: Osrm, graph: Path) -> Iterator[str]:
 
 
 def is_listening(port: int) -> bool:
-    """Return whether osrm-routed listens on its port."""
+    """Return whether a local port is accepting connections."""
     with socket.socket() as probe:
         return probe.connect_ex((HOST, port)) == 0
 
 
 def fetch_route_table(url: str, starts: Floats, ends: Floats) -> Routes:
-    """Return the routes from each start to each end.
+    """Fetch the matrix of routes from every start to every end.
 
-    It is one request without a time limit, because OSRM searches once for each start and each end of a request.
+    This sends a single request with no timeout, because OSRM runs one search per start and per end in each request.
 
     Args:
-        url: The URL of an osrm-routed.
-        starts: Latitudes and longitudes (n, 2).
-        ends: Latitudes and longitudes (m, 2).
+        url: The URL of an osrm-routed server.
+        starts: Latitudes and longitudes, shape (n, 2).
+        ends: Latitudes and longitudes, shape (m, 2).
 
     Raises:
-        RoadsError: The server has ended, or computed no table.
+        RoadsError: The server exited, or could not compute the table.
     """
     places = ";".join(f"{lng:.6f},{lat:.6f}" for lat, lng in np.concatenate([starts, ends]).tolist())
     indexes = [str(index) for index in range(len(starts) + len(ends))]
@@ -263,6 +262,6 @@ def fetch_route_table(url: str, starts: Floats, ends: Floats) -> Routes:
     if table["code"] != "Ok":
         raise RoadsError(f"osrm-routed computed no table: {table.get('message', table['code'])}")
 
-    # OSRM writes the longitude first.
+    # OSRM returns coordinates as (longitude, latitude).
     snapped = np.array([source["location"][::-1] for source in table["sources"]])
     return Routes(snapped, np.array(table["distances"], np.float64), np.array(table["durations"], np.float64))

@@ -6,12 +6,12 @@ import socket
 from random import SystemRandom
 
 HOST = "127.0.0.1"
-# Below the ports that Linux gives to outgoing connections, so that a stopped server finds its ports free again.
+# Stay below Linux's ephemeral port range, so that a stopped server's ports are still free when it restarts.
 PORTS = range(10_000, 32_000)
 
 
 def free_port() -> int:
-    """Return a port that no process uses."""
+    """Return a random port that is not currently in use."""
     while True:
         port = SystemRandom().choice(PORTS)
         with socket.socket() as probe:

@@ -25,9 +25,9 @@ from services.runtime.process import end_with_parent
 
 START_LIMIT_S = 60.0
 STOP_LIMIT_S = 30.0
-# Linux allows 107 bytes for the path of a socket, to which PostgreSQL adds /.s.PGSQL.5432 and the name of a lock.
+# Linux limits socket paths to 107 bytes, and PostgreSQL appends /.s.PGSQL.5432 and a lock file suffix.
 MAX_SOCKET_DIR_LENGTH = 80
-# What a start creates in the data directory, and a stop does not remove.
+# The data directory entries that are created at startup and left behind at shutdown.
 DATA_DIR_ENTRIES = ("lock", "postgres", "postgres.new", "postgres.log")
 
 INITDB_OPTIONS = ("-U", "gig", "--auth=trust", "-E", "UTF8", "--no-locale", "--no-sync")
@@ -47,12 +47,12 @@ SETTINGS = {
 
 
 class EmbeddedPostgresError(RuntimeError):
-    """PostgreSQL cannot run. The message says what to do."""
+    """The embedded PostgreSQL server cannot run. The message explains how to fix the problem."""
 
 
 @dataclass(frozen=True, slots=True)
 class SystemUser:
-    """The user that PostgreSQL runs as: the current user, unless that is root, which PostgreSQL refuses.
+    """The OS user that PostgreSQL runs as. This is the current user, except for root, which PostgreSQL does not allow.
 
     Attributes:
         switch: Whether this user differs from the current user.
@@ -64,7 +64,7 @@ class SystemUser:
 
     @classmethod
     def choose(cls) -> SystemUser:
-        """Return the user for PostgreSQL. Raises EmbeddedPostgresError if there is none."""
+        """Choose the user to run PostgreSQL as. Raises EmbeddedPostgresError if there is no suitable user."""
         if os.geteuid() != 0:
             return cls(os.geteuid(), os.getegid(), switch=False)
 
@@ -82,11 +82,11 @@ class SystemUser:
 
     @property
     def popen_kwargs(self) -> dict[str, Any]:
-        """Return the arguments with which subprocess starts a process as this user."""
+        """Return the ``subprocess.Popen`` arguments for running a process as this user."""
         return {"user": self.uid, "group": self.gid, "extra_groups": []} if self.switch else {}
 
     def find_closed_folder(self, path: Path) -> Path | None:
-        """Return the first folder of a path that a non-root user cannot enter, or None."""
+        """Return the deepest directory in a path that blocks access for the user being switched to, or None."""
         if not self.switch:
             return None
 
@@ -99,11 +99,11 @@ class SystemUser:
 class EmbeddedPostgres:
     """A PostgreSQL server with its data in ``data_dir``/postgres.
 
-    Start it in the main thread: it ends when the thread that started it ends.
+    Start it from the main thread, because the server is terminated when the thread that started it exits.
 
     Args:
         data_dir: The data directory, which only one server can use at a time.
-        postgres_bin: The folder with PostgreSQL's programs. By default, the server searches for them.
+        postgres_bin: The directory containing PostgreSQL's executables. By default, they are located automatically.
     """
 
     def __init__(self, data_dir: Path, postgres_bin: Path | None = None) -> None:
@@ -123,15 +123,15 @@ class EmbeddedPostgres:
 
     @property
     def pid(self) -> int:
-        """Return the process id of the server."""
+        """Return the server's process ID."""
         assert self._process is not None, "start it first"
         return self._process.pid
 
     def start(self) -> None:
-        """Start the server, and return when it accepts connections. After a crash, PostgreSQL first recovers its data.
+        """Start the server, and wait until it has finished any crash recovery and accepts connections.
 
         Raises:
-            EmbeddedPostgresError: PostgreSQL cannot run, or another process uses the data directory.
+            EmbeddedPostgresError: PostgreSQL cannot run, or another process is using the data directory.
         """
         self._make_data_dir()
         programs = self.programs()
@@ -146,7 +146,7 @@ class EmbeddedPostgres:
 
         deadline = time.monotonic() + START_LIMIT_S
         while not self._wait_until_ready(deadline):
-            # After a crash, PostgreSQL does not start until the old processes have ended.
+            # After a crash, PostgreSQL will not start until the old processes have exited.
             if time.monotonic() > deadline:
                 raise EmbeddedPostgresError(f"PostgreSQL did not start. The end of its log:\n{self._read_log_tail()}")
             time.sleep(0.1)
@@ -185,7 +185,7 @@ class EmbeddedPostgres:
             )
 
     def _take_lock(self) -> None:
-        """Lock the data directory until this process ends, so that two servers never share it."""
+        """Lock the data directory until shutdown or process exit, so that two servers never share it."""
         self._lock = (self.data_dir / "lock").open("a+", encoding="utf-8")
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -202,9 +202,9 @@ class EmbeddedPostgres:
         self._lock.flush()
 
     def programs(self) -> Path:
-        """Return the folder with `postgres` and `initdb`, in the version of the existing data if there is any.
+        """Return the directory containing `postgres` and `initdb`, matching the version of any existing data.
 
-        Raises EmbeddedPostgresError if this machine does not have them.
+        Raises EmbeddedPostgresError if no suitable version is installed.
         """
         version_file = self._cluster / "PG_VERSION"
         required_version = version_file.read_text("utf-8-sig").strip() if version_file.exists() else None
@@ -215,7 +215,7 @@ class EmbeddedPostgres:
             raise EmbeddedPostgresError(f"{error}. {self._format_install_advice(required_version)}") from None
 
     def _format_install_advice(self, required_version: str | None) -> str:
-        """Return what users can do if the needed major version, or any, is missing."""
+        """Return advice on installing the required major version, or any version if there is no requirement."""
         if self._postgres_bin is not None:
             return f"The server looked only in {self._postgres_bin}: correct or remove the setting postgres_bin"
 
@@ -229,7 +229,7 @@ class EmbeddedPostgres:
         return f"To install it, {install}. You can also install your system's package, or set GIG_DATABASE_URL"
 
     def _create_cluster(self, programs: Path) -> None:
-        """Create the files of a new database. Their folder has another name until they are complete and on disk."""
+        """Initialise a new database cluster in a temporary directory, then sync it to disk and rename it."""
         unfinished = self.data_dir / "postgres.new"
         shutil.rmtree(unfinished, ignore_errors=True)
         unfinished.mkdir(mode=0o700)
@@ -247,7 +247,7 @@ class EmbeddedPostgres:
         if initdb.returncode:
             raise EmbeddedPostgresError(f"initdb failed in {self.data_dir}:\n{initdb.stderr or initdb.stdout}")
 
-        os.sync()  # one sync is faster than initdb's sync of each of a thousand files
+        os.sync()  # faster than letting initdb fsync a thousand files one by one
         unfinished.rename(self._cluster)
 
     def _unlock(self) -> None:
@@ -256,7 +256,7 @@ class EmbeddedPostgres:
             self._lock = None
 
     def _stop_old_server(self) -> None:
-        """Stop a server that still runs on the data. This process has the lock, so the server's parent has ended."""
+        """Stop any server still running on this data. It must be an orphan, because this process holds the lock."""
         pid = find_postmaster_pid(self._cluster)
         if pid is None:
             return
@@ -269,7 +269,7 @@ class EmbeddedPostgres:
             time.sleep(0.02)
 
     def _make_socket_dir(self) -> Path:
-        """Create the directory of the socket, to which only the server's user and root have access."""
+        """Create the socket directory, accessible only to the server's user and root."""
         folder = Path(tempfile.mkdtemp(prefix="gig-", dir="/tmp" if Path("/tmp").is_dir() else None))
         if len(str(folder)) > MAX_SOCKET_DIR_LENGTH:
             raise EmbeddedPostgresError(f"the path of the temporary directory is too long for a socket: {folder}")
@@ -278,18 +278,18 @@ class EmbeddedPostgres:
 
     @property
     def alive(self) -> bool:
-        """Return whether the server runs."""
+        """Return whether the server is running."""
         return self._process is not None and self._process.poll() is None
 
     def respawn(self) -> None:
-        """Start the server again after it has ended, at the same address. Call it in the main thread.
+        """Restart the server at the same address after it has exited. Call this from the main thread.
 
-        Raises EmbeddedPostgresError if its programs are gone.
+        Raises EmbeddedPostgresError if its executables have been removed.
         """
         self._spawn(self.programs())
 
     def _wait_until_ready(self, deadline: float) -> bool:
-        """Wait until the server accepts connections. Return False if it ends, or the deadline passes."""
+        """Wait until the server accepts connections. Return False if it exits or the deadline passes."""
         while self.alive and time.monotonic() < deadline:
             if self._is_ready():
                 return True
@@ -307,7 +307,7 @@ class EmbeddedPostgres:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                # Ctrl-C must not reach PostgreSQL: this process stops it last.
+                # Shield PostgreSQL from Ctrl-C, so that this process can stop it last.
                 process_group=0,
                 preexec_fn=_build_preexec_fn(),
                 **self._user.popen_kwargs,
@@ -319,7 +319,7 @@ class EmbeddedPostgres:
         except OSError:
             return False
 
-        # PostgreSQL writes its process id on the first line, and its status on the eighth.
+        # PostgreSQL writes its process ID on the first line, and its status on the eighth.
         return len(lines) >= 8 and lines[0] == str(self.pid) and lines[7].strip() == "ready"
 
     def _read_log_tail(self) -> str:
@@ -331,7 +331,7 @@ class EmbeddedPostgres:
 
 
 def _build_preexec_fn() -> Callable[[], None]:
-    """Return a ``preexec_fn`` that resets the stop signals, and makes the server end if this process dies."""
+    """Return a ``preexec_fn`` that resets the stop signals, and terminates the server if this process dies."""
     request_signal = end_with_parent(signal.SIGQUIT)
 
     def prepare() -> None:
@@ -344,7 +344,7 @@ def _build_preexec_fn() -> Callable[[], None]:
 
 
 def find_postmaster_pid(cluster: Path) -> int | None:
-    """Return the process id of the server that runs on a cluster, or None. ``cluster``: path as given to the server."""
+    """Return the PID of the server running on ``cluster``, or None. The path must match the server's command line."""
     try:
         pid = int((cluster / "postmaster.pid").read_text("utf-8-sig").splitlines()[0])
         command = psutil.Process(pid).cmdline()

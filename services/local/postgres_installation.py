@@ -11,14 +11,14 @@ from services.local.postgres_programs import INSTALLED
 
 
 def install_postgres(major: int, channel: str = CONDA_CHANNEL) -> Path:
-    """Install the newest release of a major version, and return the folder with its programs.
+    """Install the latest release of a major version, and return its ``bin`` directory.
 
     Args:
         major: The major version.
         channel: The conda channel to install from.
 
     Raises:
-        EmbeddedPostgresError: The installation failed, or PostgreSQL's user cannot enter its folder.
+        EmbeddedPostgresError: The installation failed, or the PostgreSQL user cannot access its directory.
     """
     _make_install_root(INSTALLED)
     try:
@@ -30,7 +30,7 @@ def install_postgres(major: int, channel: str = CONDA_CHANNEL) -> Path:
 
 
 def _make_install_root(install_root: Path) -> None:
-    """Create the folder for installations. Raises EmbeddedPostgresError if PostgreSQL's user cannot enter it."""
+    """Create the installation root. Raises EmbeddedPostgresError if the PostgreSQL user cannot access it."""
     try:
         install_root.mkdir(parents=True, exist_ok=True)
     except OSError as error:

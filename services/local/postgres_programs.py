@@ -13,28 +13,28 @@ from typing import Any
 
 from services.local.installations import get_installation_folder, list_newest_first
 
-# The oldest major version that the tests pass with.
+# The oldest major version that passes the test suite.
 MIN_MAJOR_VERSION = 15
-# Folder for `gig postgres install`. The programs of version 18.6 are in 18.6/bin.
+# Where `gig postgres install` installs to. For example, version 18.6's executables are in 18.6/bin.
 INSTALLED = get_installation_folder("postgresql")
-# Debian's folder, with the programs of version 17 in 17/bin.
+# Where Debian installs PostgreSQL. For example, version 17's executables are in 17/bin.
 SYSTEM = Path("/usr/lib/postgresql")
 
 
 class ProgramsMissing(Exception):
-    """The needed programs are not on this machine. The message says which versions are."""
+    """The required PostgreSQL executables are not installed. The message explains which version is needed."""
 
 
 def find_programs(required_version: str | None, only_folder: Path | None, popen_kwargs: Mapping[str, Any]) -> Path:
-    """Return the folder with `postgres` and `initdb`.
+    """Return the directory containing `postgres` and `initdb`.
 
     Args:
-        required_version: The major version, or None for any that is not too old.
-        only_folder: The only folder to search, or None for all that may hold the programs.
-        popen_kwargs: The arguments with which subprocess starts a process as the user who will run the programs.
+        required_version: The required major version, or None for any supported version.
+        only_folder: The only directory to search, or None to search the usual locations.
+        popen_kwargs: The ``subprocess.Popen`` arguments for switching to the user who will run the executables.
 
     Raises:
-        ProgramsMissing: No folder has a suitable version that the user can run.
+        ProgramsMissing: No directory contains a suitable version that the user can run.
     """
     folders = _find_candidates() if only_folder is None else [only_folder.resolve()]
     rejected = []
@@ -56,12 +56,12 @@ def find_programs(required_version: str | None, only_folder: Path | None, popen_
 
 
 def find_client_programs(min_version: int, first_folder: Path | None) -> tuple[Path, int]:
-    """Return a folder with `pg_dump`, `pg_restore` and `psql`, and their major version.
+    """Return a directory containing `pg_dump`, `pg_restore` and `psql`, along with their major version.
 
-    It is the oldest version that is new enough, because more servers can load its dumps.
+    Choose the oldest version that is new enough, because its dumps can be restored on the widest range of servers.
 
     Raises:
-        ProgramsMissing: This machine has only older versions, or none.
+        ProgramsMissing: Only older versions are installed, or none at all.
     """
     folders = [*filter(None, [first_folder]), *_find_candidates("pg_dump")]
     versions = {folder: int(_read_major_version(folder, {}, ("pg_dump", "psql")) or 0) for folder in folders}
@@ -75,12 +75,12 @@ def find_client_programs(min_version: int, first_folder: Path | None) -> tuple[P
 
 
 def _describe_user(popen_kwargs: Mapping[str, Any]) -> str:
-    """Return the name of the user who will run the programs."""
+    """Describe the user who will run the executables, for error messages."""
     return f"the user {pwd.getpwuid(popen_kwargs['user']).pw_name}" if popen_kwargs else "this user"
 
 
 def _find_candidates(name: str = "postgres") -> Iterator[Path]:
-    """Yield the folders that may hold the programs, in the order of preference."""
+    """Yield the directories that may contain the executables, in order of preference."""
     yield from list_newest_first(INSTALLED, "bin")
     if program := shutil.which(name):
         yield Path(program).resolve().parent
@@ -90,7 +90,7 @@ def _find_candidates(name: str = "postgres") -> Iterator[Path]:
 def _read_major_version(
     folder: Path, popen_kwargs: Mapping[str, Any], names: tuple[str, str] = ("postgres", "initdb")
 ) -> str | None:
-    """Return the major version of two programs in a folder, or None if the user cannot run them."""
+    """Return the first executable's major version, or None if the user cannot run it or the second is missing."""
     try:
         result = subprocess.run(
             [folder / names[0], "--version"], capture_output=True, text=True, check=False, **popen_kwargs

@@ -26,7 +26,7 @@ MISSING_EXTRA = f"reading an OpenStreetMap extract needs the extra roads. {insta
 
 
 def open_roads(path: Path) -> RoadTable:
-    """Return the road network at a path without file endings. Raises SettingsError."""
+    """Open the road network at ``path``, which has no file extension. Raises SettingsError."""
     try:
         return RoadTable(path)
     except RoadsError as error:
@@ -34,31 +34,31 @@ def open_roads(path: Path) -> RoadTable:
 
 
 def get_street_tiles_path(network: Path) -> Path:
-    """Return the path of the map tiles with the streets of a road network."""
+    """Return the path of a road network's street map tiles."""
     return network.with_name(f"{network.name}.pmtiles")
 
 
 def get_default_network_path(extract: Path) -> Path:
-    """Return the default path of an extract's network: its own, without the endings."""
+    """Return the default network path for an extract, which is the extract's path without its extensions."""
     return extract.parent / re.sub(r"(?<=.)(\.(osm|xml|pbf|gz|bz2))+\Z", "", extract.name)
 
 
 def prepare(
     extract: Path, out: Path, profiles: Collection[Profile], progress: ProgressCallback = ignore_progress
 ) -> dict[Profile, BuiltTable]:
-    """Write the road network of an extract.
+    """Build a road network from an extract.
 
     Args:
         extract: An .osm, .osm.gz, .osm.bz2 or .osm.pbf file.
-        out: The path of the network, without file endings. An earlier network stays until the new one is complete.
+        out: The output path, without an extension. Any existing network is kept until the new one is complete.
         profiles: The profiles to prepare.
-        progress: Called with the share of the work that is done, and the next step.
+        progress: Called with the fraction completed and a description of the next step.
 
     Returns:
-        The tables of the profiles that have streets in the extract.
+        The travel-time table for each profile that has streets in the extract.
 
     Raises:
-        RoadsError: The extra is missing, the extract is unusable, OSRM fails, or ``out`` cannot be written.
+        RoadsError: The ``roads`` extra is missing, the extract is unusable, OSRM fails, or ``out`` is not writable.
     """
     if find_spec("osmium") is None or find_spec("mapbox_vector_tile") is None:
         raise RoadsError(MISSING_EXTRA)
@@ -93,9 +93,9 @@ def prepare(
     return tables
 
 
-# The progress at which computing the travel time tables begins, from 0 to 1.
+# The overall progress, from 0 to 1, when computation of the travel-time tables starts.
 TABLES_BEGIN = 0.05
-# The progress at which it ends.
+# The overall progress when it finishes.
 TABLES_END = 0.9
 
 
@@ -107,7 +107,7 @@ def _write_tables(
     profiles: Collection[Profile],
     progress: ProgressCallback,
 ) -> dict[Profile, BuiltTable]:
-    """Write OSRM's files and the travel time tables into a new folder. Raises RoadsError if no profile has a street."""
+    """Write OSRM graphs and travel-time tables to a new directory. Raises RoadsError if no profile has any streets."""
     folder.mkdir()
 
     tables = {}
@@ -144,10 +144,10 @@ def _compute_routes(osrm: Osrm, graph: Path, points: Floats) -> Routes:
 
 @contextmanager
 def _draft_network(out: Path) -> Iterator[tuple[Path, Path]]:
-    """Yield the path of a draft of the network ``out``, and a path for a temporary .osm.pbf file.
+    """Yield a staging path for the network ``out``, and a path for a temporary .osm.pbf file.
 
-    If the block succeeds, the files of the draft replace those of ``out``. Processes that have the old files open keep
-    them. Raises RoadsError.
+    If the block succeeds, the staged files replace those of ``out``. Processes that already have the old files open are
+    unaffected. Raises RoadsError.
     """
     try:
         with _lock_scratch_folder(out.with_name(f"{out.name}.unfinished")) as scratch:
@@ -168,7 +168,7 @@ def _draft_network(out: Path) -> Iterator[tuple[Path, Path]]:
 
 @contextmanager
 def _lock_scratch_folder(folder: Path) -> Iterator[Path]:
-    """Yield an empty folder inside ``folder``, and remove both afterwards. Raises BlockingIOError if it is in use."""
+    """Lock ``folder``, yield an empty subdirectory, and remove both afterwards. Raises BlockingIOError if locked."""
     folder.mkdir(parents=True, exist_ok=True)
     lock = os.open(folder, os.O_RDONLY)
     work = folder / "work"
@@ -176,7 +176,7 @@ def _lock_scratch_folder(folder: Path) -> Iterator[Path]:
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         try:
-            shutil.rmtree(work, ignore_errors=True)  # left by a process that was killed
+            shutil.rmtree(work, ignore_errors=True)  # left behind by a killed process
             work.mkdir()
             yield work
         finally:

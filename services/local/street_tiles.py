@@ -19,17 +19,17 @@ from geo.travel.roads.building import FOOTWAYS, Street
 from geo.units import E7, Floats
 from services.local.osm_extract import Landmark
 
-# Browsers enlarge the tiles of the last zoom.
+# Beyond the highest zoom level, browsers scale up its tiles.
 ZOOMS = range(7, 15)
 CENTRE_ZOOM = 12
-# The typical speed of each kind of street and its links, in km/h. The page draws those from 50 km/h as main streets.
+# Typical speed in km/h for each street class and its link roads. The map draws 50 km/h and above as main roads.
 KMH = {"motorway": 90, "trunk": 85, "primary": 65, "secondary": 55, "tertiary": 40} | dict.fromkeys(FOOTWAYS, 5)
 OTHER_KMH = 25
-# The minimum speed of the streets in the tiles of each zoom.
+# The minimum speed for a street to be included at each zoom level.
 MIN_KMH = {7: 65, 8: 55, 9: 40, 10: 40, 11: 40, 12: OTHER_KMH, 13: OTHER_KMH, 14: 0}
-# The first zoom that shows each kind of place. Where labels collide, the page keeps the kind that is listed first.
+# The minimum zoom level for each kind of place. When labels collide, the kind listed first wins.
 PLACE_ZOOMS = {"city": 7, "town": 7, "village": 9, "suburb": 10, "quarter": 12, "neighbourhood": 12, "hamlet": 12}
-# The first zoom that shows each kind of water.
+# The minimum zoom level for each kind of water feature.
 WATER_ZOOMS = {"water": 7, "coastline": 7, "river": 7, "canal": 11, "stream": 13}
 # The fields of each layer.
 LAYERS: dict[str, dict[str, str]] = {
@@ -43,13 +43,13 @@ BORDER_DEGREES = 0.01
 EXTENT = 4096
 # How far lines extend beyond a tile's edges so that they join without gaps, in tile units.
 MARGIN = 64
-# The latitude at which the Web Mercator projection ends.
+# The latitude limit of the Web Mercator projection.
 MAX_LATITUDE = 85.05
 ATTRIBUTION = "© OpenStreetMap"
 
 
 class _Feature(NamedTuple):
-    """A shape on the map, in latitudes and longitudes."""
+    """A map feature, in (latitude, longitude) coordinates."""
 
     geometry: shapely.Geometry
     layer: str
@@ -58,7 +58,7 @@ class _Feature(NamedTuple):
 
 
 def write_street_tiles(ways: Sequence[Street], landmarks: Sequence[Landmark], path: Path) -> None:
-    """Write the ways and the landmarks around them as tiles to a PMTiles file. ``ways`` must not be empty."""
+    """Write map tiles for the ways and surrounding landmarks to a PMTiles file. ``ways`` must not be empty."""
     positions = np.concatenate([way.positions for way in ways])
     south, west = positions.min(axis=0) - BORDER_DEGREES
     north, east = positions.max(axis=0) + BORDER_DEGREES
@@ -79,12 +79,12 @@ def write_street_tiles(ways: Sequence[Street], landmarks: Sequence[Landmark], pa
 
 
 def _find_sea(landmarks: Sequence[Landmark], frame: shapely.Polygon) -> Iterator[Landmark]:
-    """Yield the sea within a frame. OpenStreetMap records only its coastlines, which have the water on their right."""
+    """Yield the sea areas within a frame. OpenStreetMap stores only coastlines, drawn with the water on the right."""
     lines: Any = [landmark.geometry for landmark in landmarks if landmark.kind == "coastline"]
     if not lines:
         return
 
-    # The extract cuts coastlines off, so extend their loose ends beyond the frame to get closed areas.
+    # The extract clips coastlines, so extend their loose ends beyond the frame to form closed polygons.
     coast = shapely.MultiLineString(lines)
     extensions = shapely.shortest_line(shapely.get_parts(coast.boundary), frame.buffer(BORDER_DEGREES).exterior)
     edges = shapely.union_all([coast, frame.exterior, *extensions])
@@ -119,7 +119,7 @@ def _select_features(ways: Sequence[Street], landmarks: Sequence[Landmark]) -> I
 
 
 def _to_web_mercator(positions: Floats) -> Floats:
-    """Return Web Mercator coordinates (n, 2) from 0 to 1, to the east and to the south."""
+    """Project positions to Web Mercator, shape (n, 2), with x running east and y running south from 0 to 1."""
     latitude = np.radians(np.clip(positions[:, 0], -MAX_LATITUDE, MAX_LATITUDE))
     x = (positions[:, 1] + 180) / 360
     y = (1 - np.arcsinh(np.tan(latitude)) / np.pi) / 2
@@ -127,13 +127,13 @@ def _to_web_mercator(positions: Floats) -> Floats:
 
 
 def _build_tiles(features: Sequence[_Feature], shapes: Any, corners: Floats, zoom: int) -> Iterator[tuple[int, bytes]]:
-    """Yield the tiles of a zoom in the order of the file.
+    """Yield the ID and encoded content of each tile at one zoom level, in PMTiles order.
 
     Args:
-        features: The features of all zooms.
-        shapes: The projected geometry of each feature.
-        corners: The projected north-west and south-east corners of the map, shape (2, 2).
-        zoom: The zoom.
+        features: The features for all zoom levels.
+        shapes: Each feature's projected geometry.
+        corners: The map's projected north-west and south-east corners, shape (2, 2).
+        zoom: The zoom level.
     """
     tiles_across = 1 << zoom
     scaled = shapely.simplify(shapely.transform(shapes, lambda points: points * tiles_across * EXTENT), 1.0)
@@ -177,7 +177,7 @@ def _build_header(positions: Floats) -> dict[str, Any]:
         "center_zoom": CENTRE_ZOOM,
         "center_lon_e7": round((west + east) / 2 * E7) - 1,
         "center_lat_e7": round((south + north) / 2 * E7) - 1,
-        # One unit more on each side, so that even a single straight street has an area.
+        # Pad by one unit on each side, so that even a single straight street has a non-empty bounding box.
         "min_lon_e7": round(west * E7) - 1,
         "min_lat_e7": round(south * E7) - 1,
         "max_lon_e7": round(east * E7) + 1,

@@ -1,4 +1,4 @@
-"""The dashboard tiles for the audit's built-in tests. The tests are in ``services.audit``, which no server imports."""
+"""Dashboard tiles for the built-in audit tests, kept separate because servers never import ``services.audit``."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class AuditTest:
-    """A built-in test, with the unit of its effect and the words that follow that unit."""
+    """A built-in audit test's tile. ``unit`` is the effect size's unit, and ``meaning`` is the caption after it."""
 
     name: str
     title: str

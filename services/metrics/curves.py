@@ -22,16 +22,16 @@ from services.metrics.boards.parts import LABEL_WORDS, Board, Panel, PanelKind, 
 
 HOUR_S = 3600
 DAY_S = 24 * HOUR_S
-# The periods that a viewer can choose, each with the sliding window of its lines, in seconds of the market's clock.
+# The periods that a viewer can select, each with the sliding window for its charts, in seconds of market time.
 WINDOWS_S = {HOUR_S: 600, 3 * HOUR_S: 900, DAY_S: HOUR_S, 7 * DAY_S: 6 * HOUR_S, 30 * DAY_S: DAY_S}
-# A window grows until it holds this many samples, because a rate needs several.
+# Windows are widened to contain at least this many samples, because a rate needs several.
 MIN_WINDOW_SAMPLES = 3
-# A clock that seems slower than this is a real one, whose samples came unevenly.
+# A measured clock speed below this is treated as real time with uneven sampling.
 MIN_FAST_SPEED = 1.5
 MAX_STEPS = 180
 MAX_RESPONSE_BYTES = 1 << 20
 MAX_CONCURRENT_QUERIES = 4
-# Wall seconds for all queries of a board.
+# The total timeout for a dashboard's queries, in wall-clock seconds.
 TIME_LIMIT_S = 10.0
 
 CLOCK_METRIC = "gig_market_time_seconds"
@@ -41,17 +41,17 @@ RECORDED_TOTALS = current("gig:totals")
 
 
 class NoCurves(Exception):
-    """Prometheus gives no curves. The message is the reason: no_samples, no_rules, slow, unreachable or invalid."""
+    """No time series are available. The message is the reason: no_samples, no_rules, slow, unreachable or invalid."""
 
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """What a viewer may see.
+    """The markets that a viewer is allowed to see.
 
     Attributes:
-        market_id: The market to show. It enters the queries, so it must be a market of the server.
-        allowed_ids: All markets of the viewer.
-        covers_server: Whether the server has no other markets.
+        market_id: The market to show. It is interpolated into queries, so it must be one of this server's markets.
+        allowed_ids: All the markets that the viewer can access.
+        covers_server: Whether ``allowed_ids`` includes every market on the server.
     """
 
     market_id: str
@@ -63,18 +63,18 @@ class Scope:
 
 
 async def fetch_curves(url: str, board: Board, period_s: int, scope: Scope) -> dict[str, Any]:
-    """Return the values of a board for JSON. Raises NoCurves.
+    """Run a dashboard's queries and return JSON-serialisable results. Raises NoCurves.
 
     Args:
-        url: The address of Prometheus.
-        board: The board whose queries are run.
-        period_s: A key of WINDOWS_S. The curves begin later if Prometheus has no samples that old.
-        scope: What the viewer may see.
+        url: The Prometheus base URL.
+        board: The dashboard to query.
+        period_s: A key in WINDOWS_S. The series start later if Prometheus does not have samples that old.
+        scope: The markets that the viewer is allowed to see.
 
     Returns:
-        ``times``, ``window_s`` and ``policies`` (the time and version of each change), in seconds of the market's
-        clock, and the series of the ``panels`` by title. A line has a value or None for each time. A panel is None if
-        Prometheus cannot compute it, and missing if it is outside the scope.
+        ``times``, ``window_s`` and ``policies`` (each change's time and version), in seconds of market time, and
+        ``panels``, which maps each title to its series. Chart series have a value or None for each time. A panel is
+        None if Prometheus cannot compute it, and is omitted if it is out of scope.
     """
     connector = aiohttp.TCPConnector(limit=MAX_CONCURRENT_QUERIES)
     try:
@@ -84,7 +84,7 @@ async def fetch_curves(url: str, board: Board, period_s: int, scope: Scope) -> d
         raise NoCurves("slow") from None
     except aiohttp.ClientConnectionError:
         raise NoCurves("unreachable") from None
-    except (aiohttp.ClientError, ValueError, LookupError, ArithmeticError) as error:  # another server can send anything
+    except (aiohttp.ClientError, ValueError, LookupError, ArithmeticError) as error:  # the response is untrusted
         is_starting = isinstance(error, aiohttp.ClientResponseError) and error.status == HTTPStatus.SERVICE_UNAVAILABLE
         raise NoCurves("unreachable" if is_starting else "invalid") from None
 
@@ -93,7 +93,7 @@ async def fetch_curves(url: str, board: Board, period_s: int, scope: Scope) -> d
 
 
 class _Series(BaseModel):
-    """The labels of a series, and its samples as wall time and value."""
+    """A time series, with its labels and its samples as (wall-clock time, value) pairs."""
 
     metric: dict[str, str]
     values: list[tuple[Annotated[float, Field(ge=0, lt=1e11)], float]]
@@ -115,7 +115,7 @@ class _Prometheus:
     scope: Scope
 
     async def query(self, expression: str, times_s: range | None = None) -> list[_Series]:
-        """Return the series of a query at some wall times. Without times, the query must select a range itself."""
+        """Evaluate a query at the given wall-clock times. Without ``times_s``, it must return a range vector."""
         path = "query"
         parameters: dict[str, str | int] = {"query": expression.replace("$market", self.scope.market_id)}
         if times_s is not None:
@@ -129,13 +129,13 @@ class _Prometheus:
                 if len(body) > MAX_RESPONSE_BYTES:
                     raise NoCurves("invalid")
 
-        # An operator's own Prometheus can also hold the markets of other servers.
+        # An operator's own Prometheus may also contain markets from other servers.
         allowed_ids = {"", *self.scope.allowed_ids}
         found = _Response.model_validate_json(body).series
         return [series for series in found if series.metric.get("market", "") in allowed_ids]
 
     async def read_samples(self, expression: str, times_s: range | None = None) -> list[tuple[float, float]]:
-        """Return the samples of all series of a query, in the order of time. Raises NoCurves if there are none."""
+        """Return the samples from all of a query's series, sorted by time. Raises NoCurves if there are none."""
         samples = sorted(sample for series in await self.query(expression, times_s) for sample in series.values)
         if not samples:
             raise NoCurves("no_samples")
@@ -147,7 +147,7 @@ class _Prometheus:
 
 @dataclass(frozen=True, slots=True)
 class _Axis:
-    """The times of a board's points on both clocks, and the values of the queries' variables in wall seconds."""
+    """A dashboard's time axis in wall-clock and market time, plus the query variables in wall-clock seconds."""
 
     wall_s: range
     market_s: Sequence[int]
@@ -160,7 +160,7 @@ class _Axis:
 
 
 async def _find_axis(prometheus: _Prometheus, period_s: int) -> _Axis:
-    # Give up after a minute of failed scrapes, so that old values do not pass for present ones.
+    # Give up after a minute of failed scrapes, so that stale values are not mistaken for current ones.
     await prometheus.read_samples(f"({CLOCK})[1m:1s]")
     latest = await prometheus.read_samples(f"{select_series(CLOCK_METRIC)}[5m]")
     if len(latest) < 2:
@@ -173,7 +173,7 @@ async def _find_axis(prometheus: _Prometheus, period_s: int) -> _Axis:
 
     wall_s = _divide(start_s, end_s, min_step_s=round(scrape_interval_s))
     sampled_s, clock_s = zip(*await prometheus.read_samples(CLOCK, wall_s), strict=True)
-    # The clock has the same value from one scrape to the next, and none while the server is down.
+    # The sampled clock stays constant between scrapes, and has gaps while the server is down.
     ticks_s, first_places = np.unique(clock_s, return_index=True)
     tick_times_s = np.take(sampled_s, first_places)
     market_s = [round(time_s) for time_s in np.interp(wall_s, tick_times_s, ticks_s)]
@@ -186,7 +186,7 @@ async def _find_axis(prometheus: _Prometheus, period_s: int) -> _Axis:
 
 
 async def _find_wall_time(prometheus: _Prometheus, market_s: float, candidates_s: range) -> int:
-    """Return the first wall second at which Prometheus has seen the market's clock at a time, or later."""
+    """Return the first wall-clock second at which Prometheus saw the market clock at or after ``market_s``."""
     while True:
         query = f"max_over_time({select_series(CLOCK_METRIC)}[{candidates_s.step}s]) >= {market_s}"
         samples = await prometheus.read_samples(query, candidates_s)
@@ -197,7 +197,7 @@ async def _find_wall_time(prometheus: _Prometheus, market_s: float, candidates_s
 
 
 def _divide(start_s: int, end_s: int, min_step_s: int = 1) -> range:
-    """Return evenly spaced seconds that end with ``end_s``, in at most MAX_STEPS steps."""
+    """Return evenly spaced times that end at ``end_s``, in at most MAX_STEPS steps."""
     step_s = max(math.ceil((end_s - start_s) / MAX_STEPS), min_step_s, 1)
     return range(end_s, start_s - 1, -step_s)[::-1]
 
@@ -207,7 +207,7 @@ def _divide(start_s: int, end_s: int, min_step_s: int = 1) -> range:
 
 async def _fetch_board(prometheus: _Prometheus, board: Board, period_s: int) -> dict[str, Any]:
     axis = await _find_axis(prometheus, period_s)
-    # Without the recording rules, most panels would say that nothing has happened.
+    # Without the recording rules, most panels would wrongly show no activity.
     if not await prometheus.query(RECORDED_TOTALS, axis.wall_s[-1:]):
         raise NoCurves("no_rules")
 
@@ -235,7 +235,7 @@ async def _fetch_board(prometheus: _Prometheus, board: Board, period_s: int) -> 
 
 
 async def _fetch_panel(prometheus: _Prometheus, panel: Panel, axis: _Axis) -> list[dict[str, Any]] | None:
-    """Return the series that have values, or None if Prometheus cannot compute one, as with too many samples."""
+    """Return a panel's non-empty series, or None if Prometheus cannot run a query (for example, too many samples)."""
     times_s = axis.wall_s if panel.kind in (PanelKind.LINES, PanelKind.STACK) else axis.wall_s[-1:]
     results = []
     for legend, query in panel.queries.items():
@@ -254,7 +254,7 @@ async def _fetch_panel(prometheus: _Prometheus, panel: Panel, axis: _Axis) -> li
 
 
 def _fill_legend(legend: str, series: _Series) -> str:
-    """Return a legend in English words. It names no currency, because the pages write that with each amount."""
+    """Expand a legend template into English text. Currencies are omitted, as the UI shows them with each amount."""
     if not legend.startswith("{{"):
         return legend
 

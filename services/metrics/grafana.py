@@ -15,14 +15,14 @@ from services.metrics.boards.parts import EVENTS, STEP_S, MarkedEvent
 from services.metrics.panels import SOURCE, build_panels
 
 DASHBOARDS_DIR = Path(__file__).parent / "dashboards"
-# The address of the desk, unless the viewer of a dashboard names another.
+# The dispatch desk's URL, which viewers can override with a dashboard variable.
 DEFAULT_DESK_URL = "http://127.0.0.1:9464"
-# A small market has too few jobs in a shorter window.
+# In a small market, a shorter window would contain too few jobs.
 DEFAULT_WINDOW = "15m"
 
 
 def build_dashboard_json(board: Board) -> str:
-    """Return a dashboard as JSON. The text is reproducible."""
+    """Render a dashboard as Grafana JSON. The output is deterministic."""
     market_variable = (
         dashboard.QueryVariable("market")
         .label("Market")
@@ -79,7 +79,7 @@ def build_dashboard_json(board: Board) -> str:
 
 
 def _build_annotation(event: MarkedEvent) -> dict[str, Any]:
-    """Return the annotation of an event. The SDK lacks the fields that Prometheus needs."""
+    """Build an event's annotation by hand, because the SDK is missing the fields that Prometheus needs."""
     return {
         "name": event.name,
         "datasource": {"type": SOURCE.type_val, "uid": SOURCE.uid},

@@ -51,11 +51,11 @@ SOURCE = DataSourceRef(type_val="prometheus", uid="${source}")
 GOOD = "green"
 BAD = "red"
 NEUTRAL = "text"
-# In units of Grafana's grid. Two rows with their headings are 22 units high, which is one screen.
+# In Grafana grid units. Two rows with their headings are 22 units high, which fills one screen.
 GRID_WIDTH = 24
 NUMBER_HEIGHT = 4
 CHART_HEIGHT = 6
-# What the list of alerts shows, in this order, by label.
+# The columns of the alert table, in order, keyed by label.
 ALERT_COLUMNS = {"alertname": "Alert", "severity": "Severity", "market": "Market", "process": "Process"}
 VERDICTS = {
     str(AUDIT_VERDICT_FOUND): ValueMappingResult("Found", BAD),
@@ -75,7 +75,7 @@ ScaledPanel = TypeVar("ScaledPanel", stat.Panel, timeseries.Panel)
 
 
 def build_panels(row: Row) -> Iterator[AnyPanel]:
-    """Yield the builders of a row's panels. Its numbers share one line, and the other panels share the next."""
+    """Yield the builders for a row's panels, with the number panels on one line and the others on the next."""
     numbers = [panel for panel in row.panels if panel.kind is PanelKind.NUMBER]
     others = [panel for panel in row.panels if panel.kind is not PanelKind.NUMBER]
 
@@ -92,7 +92,7 @@ def build_panels(row: Row) -> Iterator[AnyPanel]:
 
 
 def _build_number(panel: Panel) -> stat.Panel:
-    """Return a panel with the present value. It has a colour only if it has a limit and a value."""
+    """Build a stat panel that shows the current value. It is coloured only if it has both a limit and a value."""
     empty_mapping = DashboardSpecialValueMapOptions(SpecialValueMatch.NULL, ValueMappingResult(panel.empty, NEUTRAL))
     has_legend = panel.unit is Unit.MONEY
 
@@ -108,7 +108,7 @@ def _build_number(panel: Panel) -> stat.Panel:
 
 
 def _build_audit_tile(tile: AuditTest) -> stat.Panel:
-    """Return a panel with a test's verdict, and its effect and interval or, if not found, its upper bound."""
+    """Build a tile with a test's verdict, effect and interval, or an upper bound if no effect was found."""
     verdict = current("gig_audit_verdict", f'test="{tile.name}"')
     not_found = f"{verdict} == {AUDIT_VERDICT_NOT_FOUND}"
     estimate, low, high = (
@@ -163,9 +163,9 @@ def _build_chart(panel: Panel) -> timeseries.Panel:
 
 
 def _build_targets(panel: Panel) -> Iterator[prometheus.Dataquery]:
-    """Yield a panel's queries. They drop the results of divisions by zero, so that the panel says why it is empty."""
+    """Yield a panel's queries, filtering out NaN and infinity so that a division by zero shows the empty message."""
     for ref_id, (legend, expr) in zip(ascii_uppercase, panel.queries.items(), strict=False):
-        # Grafana cannot take a unit from a label, so the legend names the currency.
+        # Grafana cannot take a unit from a label, so show the currency in the legend.
         name = ("{{currency}} " + legend).strip() if panel.unit is Unit.MONEY else legend
         yield prometheus.Dataquery().expr(f"({expr}) > -Inf < +Inf").ref_id(ref_id).legend_format(name or panel.title)
 
@@ -173,12 +173,12 @@ def _build_targets(panel: Panel) -> Iterator[prometheus.Dataquery]:
 def _apply_scale(builder: ScaledPanel, panel: Panel) -> ScaledPanel:
     builder.unit(panel.unit.value).thresholds(_build_thresholds(panel.limit))
     if panel.unit is Unit.MONEY:
-        builder.decimals(max(DIGITS.values()))  # at most: the query rounds to the currency's minor unit
+        builder.decimals(max(DIGITS.values()))  # an upper bound: the query rounds to the currency's minor unit
     return builder
 
 
 def _build_thresholds(limit: Limit | None) -> dashboard.ThresholdsConfig:
-    """Return the colours by value. The first step has no value, and applies below all others."""
+    """Build a panel's colour thresholds. The first step has no value, and applies below all the others."""
     if limit is None:
         steps = [Threshold(None, NEUTRAL)]
     elif limit.below:
@@ -190,7 +190,7 @@ def _build_thresholds(limit: Limit | None) -> dashboard.ThresholdsConfig:
 
 
 def _build_alert_table(panel: Panel) -> table.Panel:
-    """Return a table with a row for each firing alert, which links to its section of the runbook."""
+    """Build a table of firing alerts, each linked to its section of the runbook."""
     (expr,) = panel.queries.values()
     target = prometheus.Dataquery().expr(expr).ref_id("A").instant().format(PromQueryFormat.TABLE)
 

@@ -32,15 +32,15 @@ from services.runtime.settings import Settings
 
 log = logging.getLogger(__name__)
 
-# --- The program
+# --- Installation
 
 INSTALLED = get_installation_folder("prometheus")
-# The versions that understand the project's rules and queries.
+# The versions that support the project's rules and queries.
 VERSIONS = ">=2.34"
 
 
 async def find_or_install() -> str:
-    """Return the path of the machine's own Prometheus, or else of conda-forge's. Raises InstallationFailed."""
+    """Return the path of Prometheus, installing it from conda-forge if necessary. Raises InstallationFailed."""
     if program := shutil.which("prometheus"):
         return program
     if folders := list_newest_first(INSTALLED, "bin"):
@@ -59,27 +59,27 @@ async def find_or_install() -> str:
 
 # --- The process
 
-# Its folder in a data directory.
+# The Prometheus subdirectory of the data directory.
 FOLDER = "prometheus"
 LOG_FILE = "prometheus.log"
-# Enough to compare a month with the same month of the year before.
+# Long enough to compare a month with the same month a year earlier.
 RETENTION_TIME = "400d"
-# Beyond this size, the oldest samples go earlier: the market's log needs the same disk.
+# Above this size, the oldest samples are deleted early, because the event log shares the same disk.
 RETENTION_SIZE = "10GB"
-# Seconds between two checks that Prometheus runs.
+# How often to check that Prometheus is still running, in seconds.
 CHECK_EVERY_S = 0.2
-# Seconds that it gets to stop. If it is killed, it recovers its samples at the next start.
+# The shutdown grace period, in seconds. If Prometheus is killed, it recovers its samples at the next start.
 STOP_LIMIT_S = 3.0
 
 
 @dataclass(frozen=True, slots=True)
 class ScrapeTarget:
-    """What Prometheus reads, without a token.
+    """A target that Prometheus scrapes without a token.
 
     Attributes:
-        address: The host and port of a server, or the URL of an edge, which lists all processes of its cluster.
-        page: The URL of the web pages, if they have another address.
-        alertmanager: The host and port of the Alertmanager that receives alerts about this target.
+        address: A server's host and port, or the URL of an edge that lists all the processes in its cluster.
+        page: The web UI's URL, if it differs from ``address``.
+        alertmanager: The host and port of the Alertmanager that receives this target's alerts.
     """
 
     address: str
@@ -88,14 +88,14 @@ class ScrapeTarget:
 
     @property
     def url(self) -> str:
-        """Return the address of the web pages."""
+        """Return the web UI's URL."""
         if self.page:
             return self.page
         return self.address if "://" in self.address else f"http://{self.address}"
 
 
 def build_config(target: ScrapeTarget, interval: str) -> dict[str, Any]:
-    """Return the configuration of prometheus.yml for this target, with full paths to the rules."""
+    """Adapt the bundled prometheus.yml to a target, using absolute paths for the rule files."""
     package_dir = Path(str(resources.files("services.metrics")))
     config: dict[str, Any] = yaml.safe_load((package_dir / "prometheus.yml").read_text("utf-8-sig"))
     config["rule_files"] = [str(package_dir / name) for name in config["rule_files"]]
@@ -105,19 +105,19 @@ def build_config(target: ScrapeTarget, interval: str) -> dict[str, Any]:
         config["alerting"] = {"alertmanagers": [{"static_configs": [{"targets": [target.alertmanager]}]}]}
 
     scrape = config["scrape_configs"][0]
-    if "://" in target.address:  # an edge, which lists the processes of its cluster
+    if "://" in target.address:  # an edge, which provides service discovery for its cluster
         del scrape["static_configs"]
         scrape["http_sd_configs"] = [{"url": f"{target.address}/sd", "refresh_interval": interval}]
     else:
-        # By default the label is the address, so that another port would begin new series.
+        # The instance label defaults to the address, so a change of port would start new series.
         scrape["static_configs"] = [{"targets": [target.address], "labels": {"instance": "server"}}]
     return config
 
 
 def start(program: str, folder: Path, target: ScrapeTarget, port: int, interval: str) -> subprocess.Popen[bytes]:
-    """Start a Prometheus that reads ``target``, listens on a port of this machine and keeps its data in ``folder``.
+    """Start Prometheus on a loopback port, scraping ``target`` and storing its data in ``folder``.
 
-    Call it in the main thread, because Prometheus ends with the thread that started it. Raises OSError.
+    Call this from the main thread, because Prometheus is killed when the calling thread exits. Raises OSError.
     """
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     config = build_config(target, interval)
@@ -140,14 +140,14 @@ def start(program: str, folder: Path, target: ScrapeTarget, port: int, interval:
             command,
             stdout=output,
             stderr=output,
-            # Ctrl-C must not reach Prometheus, because its parent stops it. If this process is killed, it ends too.
+            # Shield Prometheus from Ctrl-C, because this process stops it. If this process is killed, so is Prometheus.
             process_group=0,
             preexec_fn=end_with_parent(signal.SIGKILL),
         )
 
 
 async def run(program: str, folder: Path, target: ScrapeTarget, port: int, interval: str) -> str:
-    """Run Prometheus until cancelled. If it ends before, return the cause. Arguments as for ``start``."""
+    """Run Prometheus until cancelled, or return the reason if it exits first. Takes the same arguments as ``start``."""
     process = start(program, folder, target, port, interval)
     try:
         while process.poll() is None:
@@ -172,23 +172,23 @@ def _stop(process: subprocess.Popen[bytes]) -> None:
         process.wait()
 
 
-# --- Beside a server
+# --- Embedded Prometheus
 
-# Seconds between two readings of the metrics, on a real clock and on a faster one.
+# The scrape interval in seconds, for a real-time clock and for an accelerated one.
 INTERVAL_S = 15
 FAST_INTERVAL_S = 1
-# The pause before a restart. It doubles, up to the maximum, while Prometheus runs for less than the maximum.
+# The restart delay. It doubles up to the maximum, and resets once Prometheus has run for longer than the maximum.
 RESTART_PAUSE_S = 0.5
 MAX_RESTART_PAUSE_S = 300.0
-# The pause after an installation has failed.
+# The retry delay after a failed installation.
 INSTALL_PAUSE_S = 3600.0
-# A server counts as hung once its event loop has left a request for metrics unanswered for this long.
+# A server is considered hung once its event loop has left a metrics request unanswered for this long.
 MAX_STALE_S = 30.0
 
 
 @contextmanager
 def reserve_port() -> Iterator[int]:
-    """Yield a port for Prometheus. During the block, Linux gives it to nobody who asks for a free one."""
+    """Reserve and yield a port for Prometheus. Linux will not assign it as an ephemeral port during the block."""
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind(("127.0.0.1", 0))
@@ -196,11 +196,11 @@ def reserve_port() -> Iterator[int]:
 
 
 class MetricsPort(ThreadingHTTPServer):
-    """A port from which Prometheus reads a server's metrics, without TLS and tokens. Create it in the event loop.
+    """A metrics endpoint for the embedded Prometheus, without TLS or authentication. Create it on the event loop.
 
-    Prometheus waits no longer than its interval, so a busy server would have no samples at all. Therefore a thread
-    responds, with the previous values if the event loop has no new ones after ``patience_s`` seconds. After
-    MAX_STALE_S, scrapes fail instead. The page is empty until ``is_ready`` returns true.
+    A scrape times out after one interval, so a busy server would produce no samples at all. Instead, a separate thread
+    handles scrapes, and serves the previous values if the event loop has not rendered new ones within ``patience_s``
+    seconds. After MAX_STALE_S, scrapes fail. The response is empty until ``is_ready`` returns true.
     """
 
     def __init__(self, registry: Registry, patience_s: float, is_ready: Callable[[], bool] = lambda: True) -> None:
@@ -219,7 +219,7 @@ class MetricsPort(ThreadingHTTPServer):
         self.server_close()
 
     def read_page(self, accept: str) -> tuple[bytes, str]:
-        """Return the newest metrics and their content type for an Accept header. Raises TimeoutError if hung."""
+        """Return the latest metrics and their content type. Raises TimeoutError if the event loop is hung."""
         if self._rendering is None or self._rendering.done():
             self._requested_s = monotonic()
             self._rendering = asyncio.run_coroutine_threadsafe(self._render(accept), self._loop)
@@ -256,7 +256,7 @@ class _MetricsHandler(BaseHTTPRequestHandler):
 
 
 class EmbeddedPrometheus:
-    """The Prometheus that a server runs for itself, on a port of this machine."""
+    """A Prometheus instance that the server runs for itself on a loopback port."""
 
     def __init__(self, settings: Settings, port: int) -> None:
         self.port = port
@@ -272,12 +272,12 @@ class EmbeddedPrometheus:
         return self._clock is None or self._clock.now() >= self._start_us
 
     async def keep_running(self, registry: Registry, page: str, status: PrometheusStatus) -> None:
-        """Install Prometheus if necessary, and start it again whenever it ends, until cancelled.
+        """Install Prometheus if necessary, and restart it whenever it exits, until cancelled.
 
         Args:
             registry: The server's metrics.
-            page: The URL of the web pages, to which alerts link.
-            status: Gets the URL of Prometheus, or the reason why it does not run.
+            page: The web UI's URL, which alerts link to.
+            status: Updated with the Prometheus URL, or the reason it is not running.
         """
         pause_s = RESTART_PAUSE_S
         status.url = ""
@@ -296,7 +296,7 @@ class EmbeddedPrometheus:
                 pause_s = min(2 * pause_s, MAX_RESTART_PAUSE_S)
 
     async def _run(self, program: str, target: ScrapeTarget, status: PrometheusStatus) -> str:
-        """Run Prometheus once, and return why it has ended."""
+        """Run Prometheus once, and return the reason it exited."""
         log.info("starting Prometheus at %s; its data and log are in %s", self.url, self._folder)
         status.url = self.url
         try:
@@ -309,7 +309,7 @@ class EmbeddedPrometheus:
 
 
 async def _wait_for_program(status: PrometheusStatus) -> str:
-    """Return the path of Prometheus, once it is installed."""
+    """Return the path of Prometheus, retrying the installation until it succeeds."""
     while True:
         status.reason = NoPrometheus.INSTALLING
         try:

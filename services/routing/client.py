@@ -18,22 +18,22 @@ from geo.units import Point
 from services.backoffice.addresses.words import to_terms
 from services.runtime.logs import redact_error
 
-# Wall seconds for one request.
+# The timeout for each request, in wall-clock seconds.
 REQUEST_TIMEOUT_S = 1.0
-# Enough for a line of about 100,000 points.
+# Enough for a polyline of about 100,000 points.
 MAX_RESPONSE_BYTES = 2 << 20
-# osrm-routed closes a connection that is idle for 5 s. The client closes it first.
+# osrm-routed closes connections after 5 s of inactivity, so close them before it does.
 KEEP_ALIVE_S = 3.0
 
 OSRM_PROFILES = {Profile.CAR: "driving", Profile.BICYCLE: "cycling", Profile.FOOT: "walking"}
 VALHALLA_COSTINGS = {Profile.CAR: "auto", Profile.BICYCLE: "bicycle", Profile.FOOT: "pedestrian"}
-# The codes of a router that works, but has no route between two places.
+# The response codes meaning that the router is working but cannot find a route.
 NO_ROUTE = ("NoRoute", "NoSegment", "DistanceExceeded")
-# Any router responds to this query at once, and it reveals nobody's position.
+# Any router can answer this query immediately, and it does not reveal anyone's location.
 PROBE = RouteQuery((0.0, 0.0), (0.0, 0.0), Profile.CAR)
-# The street of an address must be among this many nearest pieces of streets.
+# The number of nearest street segments to search for an address's street.
 MAX_NEAREST_SEGMENTS = 50
-# It must also lie within this distance.
+# The maximum distance from an address to its street.
 MAX_NAMED_STREET_M = 150.0
 
 T = TypeVar("T")
@@ -46,21 +46,21 @@ class RouterKind(StrEnum):
 
 
 class RouterError(RuntimeError):
-    """A router has failed. The message, such as "cannot be reached", holds neither positions nor a password."""
+    """A router request failed. The message, such as "cannot be reached", never contains locations or passwords."""
 
 
 class NotUnderstood(RouterError):
-    """A server has responded, but not as a router of the expected kind."""
+    """The server responded, but not in the format of the expected kind of router."""
 
 
 def new_session() -> aiohttp.ClientSession:
-    """Return the connections that all routers of a process share. Call it in a running event loop."""
+    """Create the HTTP session shared by all routers in a process. This needs a running event loop."""
     connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=KEEP_ALIVE_S)
     return aiohttp.ClientSession(connector=connector, timeout=aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_S))
 
 
 class RouterClient:
-    """The client of one server. ``url`` may hold a password, and a query with a key. All methods raise RouterError."""
+    """A client for one routing server. ``url`` may include a password or an API key. Methods raise RouterError."""
 
     def __init__(self, session: aiohttp.ClientSession, url: str) -> None:
         self.url = url
@@ -68,7 +68,7 @@ class RouterClient:
         self._session = session
 
     async def probe(self) -> None:
-        """Check that the server responds, and find out its kind."""
+        """Check that the server responds, and detect whether it is OSRM or Valhalla."""
         expected_kind = self.kind
         try:
             await self._request_route(PROBE, expected_kind)
@@ -78,16 +78,16 @@ class RouterClient:
             self.kind = other_kind
 
     async def route(self, query: RouteQuery) -> Route:
-        """Return the route of a leg.
+        """Return the route for a leg.
 
-        Without a route, its distance and duration are infinite. So is the off-street distance of an end that the router
-        cannot snap to a street.
+        If there is no route, the distance and duration are infinite. The off-street distance is also infinite for any
+        endpoint that the router cannot snap to a street.
         """
         result = await self._request_route(await self._snap_query(query), self.kind)
         if result is not None:
             return result[0]
 
-        # The router does not say which end has no street, so route each end to itself to find out.
+        # The router does not report which endpoint failed to snap, so route each one to itself to find out.
         off_street_m = []
         for end in (query.start, query.end):
             result = await self._request_route(RouteQuery(end, end, query.profile), self.kind)
@@ -95,7 +95,7 @@ class RouterClient:
         return Route(inf, inf, *off_street_m)
 
     async def line(self, query: RouteQuery) -> list[Point]:
-        """Return the points along the route of a leg; none if there is no route."""
+        """Return a leg's route as a polyline, or an empty list if there is no route."""
         result = await self._request_route(await self._snap_query(query), self.kind, with_line=True)
         return [] if result is None else result[1]
 
@@ -112,13 +112,13 @@ class RouterClient:
         return RouteQuery(start, end, query.profile)
 
     async def _snap_to_named_street(self, point: Point, label: str, profile: Profile) -> Point:
-        """Move a point to the street that its label names, if OSRM has it nearby. The label is not sent."""
+        """Snap a point to the street named in its label, if OSRM finds it nearby. The label is never sent to OSRM."""
         if not label or self.kind is not RouterKind.OSRM:
             return point
 
         path = f"nearest/v1/{OSRM_PROFILES[profile]}/{point[1]:.6f},{point[0]:.6f}"
         options = {"number": str(MAX_NEAREST_SEGMENTS), "generate_hints": "false"}
-        with suppress(NotUnderstood):  # a server may offer only routes
+        with suppress(NotUnderstood):  # the server may support only the route service
             return await self._request(
                 lambda: self._session.get(self._build_url(path), params=options, allow_redirects=False),
                 lambda body: _find_point_on_named_street(body, label) or point,
@@ -126,7 +126,7 @@ class RouterClient:
         return point
 
     async def _request(self, send: Callable[[], ResponseContext], parse: Callable[[Any], T]) -> T:
-        """Send a request, and return what ``parse`` makes of the JSON of its response."""
+        """Send a request, and return the result of calling ``parse`` on the JSON response."""
         try:
             async with send() as response:
                 try:
@@ -136,7 +136,7 @@ class RouterClient:
                     raise NotUnderstood(text) from None
         except TimeoutError:
             raise RouterError(f"does not respond within {REQUEST_TIMEOUT_S:g} s") from None
-        except (aiohttp.ClientError, OSError, ValueError) as error:  # their texts can hold the URL
+        except (aiohttp.ClientError, OSError, ValueError) as error:  # their messages may contain the URL
             raise RouterError(f"cannot be reached ({redact_error(error)})") from None
 
     def _send_to_osrm(self, query: RouteQuery, with_line: bool) -> ResponseContext:
@@ -146,7 +146,7 @@ class RouterClient:
         return self._session.get(url, params=options, allow_redirects=False)
 
     def _send_to_valhalla(self, query: RouteQuery, with_line: bool) -> ResponseContext:
-        # Never snap a stop to a tunnel, bridge, ramp or motorway, because no address lies on these.
+        # Never snap a stop to a tunnel, bridge, ramp or motorway, because they have no addresses.
         search_filter = {
             "exclude_tunnel": True,
             "exclude_bridge": True,
@@ -171,7 +171,7 @@ class RouterClient:
 
 
 async def _read_body(response: aiohttp.ClientResponse) -> bytearray:
-    """Return the body of a response. Raises ValueError beyond MAX_RESPONSE_BYTES."""
+    """Read a response body. Raises ValueError if it exceeds MAX_RESPONSE_BYTES."""
     body = bytearray()
     async for chunk in response.content.iter_any():
         body += chunk
@@ -181,7 +181,7 @@ async def _read_body(response: aiohttp.ClientResponse) -> bytearray:
 
 
 def _find_point_on_named_street(response: Mapping[str, Any], label: str) -> Point | None:
-    """Return the first of OSRM's nearest points that lies on a street which the label names."""
+    """Return the nearest point in an OSRM response that is on a street named in the label, or None."""
     label_terms = f" {' '.join(to_terms(label))} "
     for waypoint in response["waypoints"]:
         name = " ".join(to_terms(waypoint["name"]))
@@ -191,9 +191,9 @@ def _find_point_on_named_street(response: Mapping[str, Any], label: str) -> Poin
 
 
 def read_response(response: Mapping[str, Any], with_line: bool) -> tuple[Route, list[Point]] | None:
-    """Return the route in a response and its points, or None if the router has found no route.
+    """Parse a response into a route and its points, or return None if the router found no route.
 
-    Raises ValueError, LookupError, TypeError, AttributeError or OverflowError for a response of another form.
+    Raises ValueError, LookupError, TypeError, AttributeError or OverflowError if the response is malformed.
     """
     if response["code"] in NO_ROUTE:
         return None

@@ -27,27 +27,27 @@ from services.local.osrm import get_graph_path
 from services.routing.client import RouterClient, RouterKind, new_session
 from services.routing.servers import OwnServer, WatchedServer
 
-# The most routes that a router caches.
+# The maximum number of cached routes per router.
 MAX_ROUTES = 20_000
-# Wall seconds for which it keeps a route. Routes hold positions, and maps change.
+# The cache TTL, in wall-clock seconds. It is short because routes contain locations, and because maps change.
 ROUTE_TTL_S = 600.0
 FORGET_EVERY_S = 60.0
-# The most requests in progress for one caller, so that a flood of orders leaves connections to the others.
+# The maximum number of concurrent requests per caller, so that a flood of orders cannot use up every connection.
 MAX_REQUESTS_PER_CALLER = 6
-# Wall seconds that the start of a market waits for its router.
+# How long a starting market waits for its router, in wall-clock seconds.
 START_TIMEOUT_S = 10.0
-# In a URL, this stands for the name of a profile.
+# The placeholder for the profile name in a router URL.
 PLACEHOLDER = "{profile}"
 
 
 @dataclass(frozen=True, slots=True)
 class RouterConfig:
-    """Which router to use: an external server, or our own OSRM.
+    """The router to use: either an external server or an embedded OSRM.
 
     Attributes:
-        url: The URL of the external server. It may contain PLACEHOLDER.
-        network: A prepared road network. If it is set, this process runs OSRM on it, and ignores ``url``.
-        profiles: The profiles that each get a server. For a URL with PLACEHOLDER, empty means all.
+        url: The external server's URL, which may contain PLACEHOLDER.
+        network: A prepared road network. If set, this process runs OSRM on it and ignores ``url``.
+        profiles: The profiles that have their own server. For a URL with PLACEHOLDER, empty means all profiles.
     """
 
     url: str = ""
@@ -56,9 +56,9 @@ class RouterConfig:
 
 
 class Router:
-    """Fetches routes from the server of each profile, unless that server is down, and caches them.
+    """A caching client that fetches routes from each profile's server, skipping servers that are down.
 
-    If all profiles share one server, Valhalla serves them all. OSRM has one profile, which is taken to be the car.
+    With a single shared server, Valhalla serves every profile. OSRM serves only one, which is assumed to be the car.
 
     Attributes:
         routes: The cache of recent routes.
@@ -69,38 +69,38 @@ class Router:
         self.routes: dict[RouteQuery, Route] = {}
         self._by_profile = servers
         self.servers = tuple(dict.fromkeys(servers.values()))
-        # When each route came, in monotonic seconds, the oldest first.
+        # When each route was cached, in monotonic seconds, oldest first.
         self._arrivals: deque[tuple[float, RouteQuery]] = deque()
         self._requests: dict[RouteQuery, asyncio.Task[None]] = {}
         self._semaphores: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     @property
     def profiles(self) -> tuple[Profile, ...]:
-        """The profiles that the router serves when it is up, ascending."""
+        """Return the profiles that the router serves when it is up, in ascending order."""
         is_one_osrm = len(self.servers) < len(self._by_profile) and self.servers[0].client.kind is RouterKind.OSRM
         return (Profile.CAR,) if is_one_osrm else tuple(self._by_profile)
 
     def is_up(self, profile: Profile) -> bool:
-        """Return whether the router is asked for routes of a profile now."""
+        """Return whether the router is currently available for a profile."""
         return profile in self.profiles and self._by_profile[profile].is_up
 
     async def wait_until_checked(self) -> None:
-        """Wait until each server is up or down, at most START_TIMEOUT_S."""
+        """Wait up to START_TIMEOUT_S for every server's first health check."""
         with suppress(TimeoutError):
             async with asyncio.timeout(START_TIMEOUT_S):
                 for server in self.servers:
                     await server.checked.wait()
 
     async def fetch(self, queries: Iterable[RouteQuery], limit_s: float, caller_id: str = "") -> bool:
-        """Request the routes that ``routes`` lacks, and add them to it.
+        """Fetch any routes that are not cached yet, and add them to ``routes``.
 
         Args:
-            queries: The legs to route. Those of a profile whose server is down are skipped.
-            limit_s: The longest wait, in wall seconds. Requests that have not begun by then are dropped.
-            caller_id: The person who needs the routes. Empty for the market itself.
+            queries: The legs to route. Legs are skipped if their profile's server is down.
+            limit_s: The timeout, in wall-clock seconds. Requests that have not started by then are dropped.
+            caller_id: The person who needs the routes, or an empty string for the market itself.
 
         Returns:
-            Whether all requested routes have come.
+            Whether every route that was not skipped is now cached.
         """
         missing_queries = [query for query in queries if query not in self.routes and self.is_up(query.profile)]
         semaphore = self._semaphores.setdefault(caller_id, asyncio.Semaphore(MAX_REQUESTS_PER_CALLER))
@@ -115,13 +115,13 @@ class Router:
         return all(query in self.routes for query in missing_queries)
 
     async def line(self, query: RouteQuery) -> Sequence[Point]:
-        """Return the points along the route of a leg; none if the router has no route or fails."""
+        """Return a leg's route as a polyline, which is empty if there is no route or the router fails."""
         if not self.is_up(query.profile):
             return ()
         return await self._by_profile[query.profile].ask(lambda client: client.line(query)) or ()
 
     async def forget_old_routes(self) -> None:
-        """Remove old routes until cancelled."""
+        """Periodically evict expired routes, until cancelled."""
         while True:
             await asyncio.sleep(FORGET_EVERY_S)
             self._forget()
@@ -147,11 +147,11 @@ class Router:
 
 
 class Routers:
-    """Starts each router once, for all markets that use it.
+    """A registry that starts each router once and shares it between the markets that use it.
 
     Args:
-        start: Runs work as a task, and cancels it when the process stops.
-        seconds: Records the duration of requests.
+        start: Runs a coroutine as a task that is cancelled when the process stops.
+        seconds: The histogram for request latency.
     """
 
     def __init__(self, start: Callable[[Coroutine[Any, Any, None]], object], seconds: Histogram) -> None:
@@ -161,7 +161,7 @@ class Routers:
         self._session: aiohttp.ClientSession | None = None
 
     def get_or_start(self, config: RouterConfig) -> Router:
-        """Return a router, and start it if it is new. Call it in a running event loop."""
+        """Return the router for a configuration, starting it if necessary. This needs a running event loop."""
         if config not in self._routers:
             router = Router(self._build_servers(config))
             self._routers[config] = router
@@ -190,7 +190,7 @@ class Routers:
 
     def _build_external_server(self, url: str) -> WatchedServer:
         parts = urlsplit(url)
-        name = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"  # without password and key
+        name = f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}{parts.path}"  # omit the password and API key
         return WatchedServer(name, self._build_client(url), self._request_seconds)
 
     def _build_client(self, url: str) -> RouterClient:

@@ -30,31 +30,31 @@ log = logging.getLogger(__name__)
 
 T = TypeVar("T")
 
-# --- Any server
+# --- Health checks
 
-# The most requests in progress at one server, besides its probe.
+# The maximum number of concurrent requests per server, excluding probes.
 MAX_CONNECTIONS = 16
-# A server is down after this many failed requests in a row.
+# A server is marked down after this many consecutive failed requests.
 MAX_FAILURES = 3
-# Wall seconds between two probes of a server that is down.
+# The probe interval while a server is down, in wall-clock seconds.
 PROBE_DOWN_S = 2.0
-# The same for a server that is up.
+# The probe interval while a server is up.
 PROBE_UP_S = 10.0
 
 
 class WatchedServer:
-    """A routing server and its health.
+    """A routing server and its health status.
 
     Args:
-        name: Its name in messages to the operator, without a password.
-        client: Sends its requests.
-        seconds: Records the duration of its requests.
+        name: The server's name in operator-facing messages. It must not include a password.
+        client: The client for sending requests.
+        seconds: The histogram for request latency.
 
     Attributes:
-        is_up: Whether it gets requests.
-        problem: Why it is down, such as "cannot be reached". Empty while it is up, and before the first probe.
-        down_since_s: When it went down, in monotonic seconds.
-        checked: Set once its state is known.
+        is_up: Whether requests are being sent to the server.
+        problem: Why the server is down, such as "cannot be reached". Empty while it is up, and before the first probe.
+        down_since_s: When the server went down, in monotonic seconds.
+        checked: Set once the server's status is known.
     """
 
     def __init__(self, name: str, client: RouterClient, seconds: Histogram) -> None:
@@ -72,9 +72,9 @@ class WatchedServer:
         self._connections = asyncio.Semaphore(MAX_CONNECTIONS)
 
     async def ask(self, request: Callable[[RouterClient], Awaitable[T]], until_s: float = inf) -> T | None:
-        """Return the result of a request, or None if it fails or cannot begin by ``until_s`` (monotonic seconds).
+        """Return a request's result, or None if it fails or cannot start by the monotonic time ``until_s``.
 
-        A wait for a free connection is no failure of the server.
+        Waiting too long for a free connection does not count as a server failure.
         """
         try:
             async with self._connections:
@@ -93,7 +93,7 @@ class WatchedServer:
         return result
 
     async def run(self) -> None:
-        """Probe the server until cancelled: from time to time, and at once after a failure."""
+        """Probe the server periodically, and immediately after a failed request, until cancelled."""
         while True:
             self._failed.clear()
             try:
@@ -128,26 +128,26 @@ class WatchedServer:
         self.checked.set()
 
 
-# --- Our own osrm-routed
+# --- Embedded osrm-routed
 
-# Wall seconds before osrm-routed starts again.
+# The initial delay before restarting osrm-routed, in wall-clock seconds.
 FIRST_PAUSE_S = 0.5
-# The pause doubles up to this limit. A run that lasts longer than this resets it.
+# The delay doubles up to this limit, and resets after a run that lasts longer than the limit.
 MAX_PAUSE_S = 30.0
-# Wall seconds for which osrm-routed may run without responding. Then it is killed and started again.
+# osrm-routed is killed and restarted if it is unresponsive for this many wall-clock seconds.
 MAX_UNRESPONSIVE_S = 30.0
 CHECK_EVERY_S = 0.1
 
 
 class OwnServer(WatchedServer):
-    """An osrm-routed for the files of one profile. ``graph``: their path."""
+    """An osrm-routed child process for one profile. ``graph`` is the base path of the profile's files."""
 
     def __init__(self, name: str, client: RouterClient, seconds: Histogram, graph: Path) -> None:
         super().__init__(name, client, seconds)
         self._graph = graph
 
     async def run(self) -> None:
-        """Keep osrm-routed running until cancelled, and then end it. It ends with this thread in any case."""
+        """Keep osrm-routed running until cancelled, then kill it. It is also killed if this thread exits."""
         pause_s = FIRST_PAUSE_S
         while True:
             began_s = monotonic()
@@ -170,7 +170,7 @@ class OwnServer(WatchedServer):
             pause_s = min(2 * pause_s, MAX_PAUSE_S)
 
     async def _run_once(self, programs: osrm.Osrm) -> str:
-        """Run osrm-routed and probe it until it ends or freezes. Return why it has ended."""
+        """Run and probe osrm-routed until it exits or hangs, and return the reason."""
         port = free_port()
         self.client.url = f"http://{HOST}:{port}"
 
@@ -179,7 +179,7 @@ class OwnServer(WatchedServer):
             responded_s = monotonic()
             try:
                 while process.poll() is None:
-                    # Time before the server listens does not count, because it takes long to load a large network.
+                    # Startup time does not count, because a large network takes a long time to load.
                     if probes is None or self.is_up:
                         responded_s = monotonic()
                     if probes is None and osrm.is_listening(port):
@@ -198,6 +198,6 @@ class OwnServer(WatchedServer):
 
 @cache
 def _install_osrm_once() -> asyncio.Future[osrm.Osrm]:
-    """Install OSRM, once in a process. Awaiting the result raises RoadsError."""
+    """Install OSRM at most once per process. Awaiting the result raises RoadsError if the installation failed."""
     log.info("installing OSRM %s", osrm.VERSION)
     return asyncio.ensure_future(asyncio.to_thread(osrm.install_osrm))

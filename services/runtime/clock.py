@@ -12,17 +12,17 @@ from dispatcher.core.times import SECOND
 
 log = logging.getLogger(__name__)
 
-# A larger skew is reported. The alert ClockSkewed has the same limit.
+# Skew above this threshold is reported. The ClockSkewed alert uses the same threshold.
 MAX_SKEW_US = 60 * SECOND
 
 
 class MarketClock:
-    """Starts at the time of the wall clock, and then follows a monotonic clock.
+    """A clock that starts at the current wall-clock time and then advances monotonically.
 
-    ``speed``: market seconds per wall second.
+    ``speed`` is the number of market seconds per wall-clock second.
     """
 
-    # Whether something other than the passing of time moves the clock.
+    # Whether the clock belongs to a simulation instead of tracking real time.
     is_simulated = False
 
     def __init__(self, speed: float = 1.0) -> None:
@@ -44,20 +44,20 @@ class MarketClock:
         self._base_us += max(time_us - self.now(), 0)
 
     def wall_seconds(self, market_us: int) -> float:
-        """Return how many wall seconds a span of market microseconds takes."""
+        """Convert a duration from market microseconds to wall-clock seconds."""
         return market_us / SECOND / self.speed
 
     def skew_us(self) -> int:
         """Return market time minus system time, or 0 for a clock that does not run in real time.
 
-        The skew is only reported. Correcting it in a running market would change paid time.
+        Skew is reported but never corrected, because adjusting a running market's clock would change paid time.
         """
         if self.is_simulated or self.speed != 1:
             return 0
         return self.now() - time.time_ns() // 1000
 
     def log_skew(self, market_id: str) -> None:
-        """Log a warning if the skew is too large, and again only after it has changed by more than the limit."""
+        """Warn about excessive skew, repeating the warning only if the skew changes by more than MAX_SKEW_US."""
         skew_us = self.skew_us()
         if abs(skew_us - self._logged_skew_us) <= MAX_SKEW_US:
             return
@@ -71,7 +71,7 @@ class MarketClock:
 
 
 def describe_skew(skew_us: int) -> str:
-    """Return what is wrong and what to do, or an empty string if the skew is within the limit."""
+    """Describe the skew and how to fix it, or return an empty string if it is within the limit."""
     if abs(skew_us) <= MAX_SKEW_US:
         return ""
 
@@ -89,7 +89,7 @@ def describe_skew(skew_us: int) -> str:
 
 
 class SimulatedClock(MarketClock):
-    """A running clock that starts at ``start_us`` instead of the time of the wall clock."""
+    """A running clock that starts at ``start_us`` instead of the current wall-clock time."""
 
     is_simulated = True
 
@@ -103,11 +103,11 @@ class SimulatedClock(MarketClock):
 
 
 class SharedClock(MarketClock):
-    """A clock that a simulation moves. All processes that open its file see the same time.
+    """A clock driven by a simulation. All processes that open the same file see the same time.
 
     Args:
-        file: Holds the time as one 64-bit integer.
-        speed: The highest speed at which the simulation moves it.
+        file: The file that stores the time, as a single 64-bit integer.
+        speed: The maximum speed at which the simulation advances the clock.
     """
 
     is_simulated = True

@@ -18,12 +18,12 @@ EVERY_INTERFACE = ("", "0.0.0.0", "::")
 
 
 def _check_urls(urls: str) -> str:
-    """Return the URLs if each has a valid form. The error does not repeat them: they may contain a password."""
+    """Validate a comma-separated list of NATS URLs. The error omits them, because they may contain a password."""
     for url in urls.split(","):
         try:
             parts = urlsplit(url.strip())
             is_valid = parts.scheme in ("nats", "tls") and bool(parts.hostname) and parts.port != 0 and not parts.path
-        except ValueError:  # the port is not a number, or brackets do not match
+        except ValueError:  # a non-numeric port or unbalanced brackets
             is_valid = False
 
         if not is_valid:
@@ -36,7 +36,7 @@ def _check_urls(urls: str) -> str:
 
 
 def _default_name() -> str:
-    """Return a name for this process, from the host's name and the process id."""
+    """Build a default process name from the hostname and process ID."""
     host = re.sub(r"[^A-Za-z0-9_-]", "-", socket.gethostname())
     return f"{host[:50]}-{os.getpid()}"
 
@@ -79,12 +79,12 @@ class ClusterSettings(Settings):
 
 
 def get_advertised_address(settings: ClusterSettings, port: int, address: str | None = None) -> str:
-    """Return host:port for Prometheus.
+    """Return the host:port at which Prometheus can scrape this process.
 
     Args:
-        settings: The settings of this process.
-        port: The port on which it listens.
-        address: The address on which it listens; by default http_address.
+        settings: This process's settings.
+        port: The listening port.
+        address: The listening address. Defaults to ``http_address``.
     """
     host = (address or settings.http_address).rpartition(":")[0].strip("[]")
     if settings.advertised_host:

@@ -11,16 +11,16 @@ from pathlib import Path
 
 from prometheus_client import CollectorRegistry, Gauge
 
-# Wall seconds between two measurements.
+# The interval between measurements, in wall-clock seconds.
 CHECK_EVERY_S = 10.0
-# Space is low if it is below both limits. The alert DiskSpaceLow has the same ones.
+# Free space is low if it is below both thresholds. The DiskSpaceLow alert uses the same ones.
 MIN_FREE_SHARE = 0.1
 MIN_FREE_BYTES = 10e9
 
 
 @dataclass(slots=True)
 class Disk:
-    """The file system of the folder that a setting specifies. Both sizes are 0 while the folder is unavailable."""
+    """The file system containing a configured directory. Both sizes are 0 while the directory is unavailable."""
 
     setting: str
     folder: Path
@@ -32,9 +32,9 @@ class Disk:
         return self.free_bytes < min(MIN_FREE_SHARE * self.size_bytes, MIN_FREE_BYTES)
 
     def measure(self) -> None:
-        """Update the sizes. It blocks for as long as a network disk hangs."""
+        """Update the sizes. This can block indefinitely if a network disk hangs."""
         size = free = 0
-        with suppress(OSError):  # a backup that fails reports a missing folder
+        with suppress(OSError):  # a missing directory is reported when a backup fails
             size, _, free = shutil.disk_usage(self.folder)
         self.free_bytes = free
         self.size_bytes = size
@@ -47,7 +47,7 @@ class Disk:
 
 
 def register_disks(folders: Mapping[str, Path | None], registry: CollectorRegistry) -> list[Disk]:
-    """Return the disks of the folders that are set, and export their sizes. ``folders``: by setting."""
+    """Export disk metrics for ``folders``, which maps setting names to optional paths, and return the disks."""
     free = Gauge("gig_disk_free_bytes", "Free disk space, by directory", ["folder"], registry=registry)
     size = Gauge("gig_disk_size_bytes", "Disk size by directory, or 0 if unavailable", ["folder"], registry=registry)
 

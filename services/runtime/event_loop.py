@@ -10,17 +10,17 @@ from time import monotonic, thread_time
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
 LATENCY_BUCKETS_S = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
-# Wall seconds between two measurements of lag.
+# The interval between lag measurements, in wall-clock seconds.
 LAG_EVERY_S = 0.05
-# The loop is saturated if it is busy for this share of a window. Beyond it, new calls begin to queue inside gRPC.
+# The loop is saturated if it is busy for more than this share of a window. New requests then start queueing in gRPC.
 MAX_UTILISATION = 0.85
 WINDOW_S = 1.0
-# Wall seconds over which the pressure falls back to 0, so that load returns gradually.
+# The pressure decays to 0 over this many wall-clock seconds, so that load returns gradually.
 RECOVERY_S = 60.0
 
 
 class LoopMonitor:
-    """Exports the load on this process's event loop. ``clock`` returns monotonic seconds."""
+    """A monitor that exports the load on this process's event loop. ``clock`` returns monotonic seconds."""
 
     def __init__(self, registry: CollectorRegistry, clock: Callable[[], float] = monotonic) -> None:
         self._clock = clock
@@ -33,11 +33,11 @@ class LoopMonitor:
 
     @property
     def pressure(self) -> float:
-        """1 while the loop is saturated, falling linearly to 0 over RECOVERY_S afterwards."""
+        """Return 1 while the loop is saturated, then decay linearly to 0 over RECOVERY_S."""
         return max(1 - (self._clock() - self._saturated_s) / RECOVERY_S, 0.0)
 
     async def run(self) -> None:
-        """Measure until cancelled."""
+        """Measure lag and utilisation until cancelled."""
         while True:
             began_s = monotonic()
             cpu_s = thread_time()
@@ -49,7 +49,7 @@ class LoopMonitor:
                 self._lag.observe(lag_s)
                 total_lag_s += lag_s
 
-            # CPU time alone would understate the load while other processes take the CPU.
+            # CPU time alone would understate the load when other processes are competing for the CPU.
             self.record(max(thread_time() - cpu_s, total_lag_s), monotonic() - began_s)
 
     def record(self, busy_s: float, elapsed_s: float) -> None:

@@ -5,15 +5,15 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-# The target of the Makefile that installs an extra. `make setup` installs all others.
+# The Makefile target that installs each extra. `make setup` installs any that are not listed.
 MAKE_TARGETS = {"charts": "install", "postgres": "install", "roads": "install", "ray": "setup-system"}
 CLONE_VENV = Path(__file__).parents[2] / ".venv"
 
 
 def install_advice(extra: str) -> str:
-    """Return a sentence with the command that adds an extra of pyproject.toml to this environment."""
+    """Return a sentence explaining how to install a pyproject.toml extra in this environment."""
     if Path(sys.prefix).resolve() == CLONE_VENV.resolve():
-        # pip would replace the link to the sources with a copy of them.
+        # pip would replace the editable install with a copy of the sources.
         command = f"make {MAKE_TARGETS.get(extra, 'setup')}"
     else:
         command = f"{sys.executable} -m pip install '.[{extra}]'"

@@ -14,17 +14,17 @@ from services.runtime.logs import redacted_traceback
 
 log = logging.getLogger(__name__)
 
-# Wall seconds until work is tried again. Doubled after each failure.
+# The initial retry delay, in wall-clock seconds. It doubles after each failure.
 FIRST_BACK_OFF_S = 1.0
 MAX_BACK_OFF_S = 300.0
-# The longest pause of work that everybody waits for: rounds, deadlines and the log.
+# The maximum backoff for work that everything else depends on: rounds, deadlines and the log.
 MAX_LOOP_BACK_OFF_S = 10.0
-# Wall seconds during which an error with the same traceback is not logged again.
+# Errors with the same traceback are logged only once in each period of this many wall-clock seconds.
 LOG_AGAIN_AFTER_S = 300.0
 
 
 class Loop(StrEnum):
-    """The part of the worker that failed. The values are labels of the metric ``gig_set_aside_total``."""
+    """The part of the worker that failed. The values are used as labels on the ``gig_set_aside_total`` metric."""
 
     ROUND = "round"
     DUE = "due"
@@ -44,26 +44,26 @@ class Loop(StrEnum):
 
 
 class Failures:
-    """The failures of one market.
+    """A tracker for one market's non-fatal errors.
 
     Attributes:
-        wall_s: Returns monotonic wall seconds.
-        counts: The number of failures since the start, by loop.
-        failed: The loops that have failed. Loading the market removes a loop if the load redoes its work.
+        wall_s: Returns the monotonic time in seconds.
+        counts: The number of failures since startup, by loop.
+        failed: The loops that have failed. A market reload clears the loops whose work it redoes.
     """
 
     def __init__(self, wall_s: Callable[[], float] = monotonic) -> None:
         self.wall_s = wall_s
         self.counts: Counter[str] = Counter({loop.value: 0 for loop in Loop})
         self.failed: set[Loop] = set()
-        # The incident of each error that was logged lately, and the wall seconds at which all are forgotten.
+        # The incident ID for each recently logged error, and the monotonic time at which they are all cleared.
         self._logged: dict[tuple[Loop, str], str] = {}
         self._forget_s = 0.0
 
     def report(self, loop: Loop, error: BaseException, stage: str) -> str:
-        """Count an error, and log it without personal data unless it was logged lately. Return the id of its incident.
+        """Count an error, log it in redacted form unless it was logged recently, and return its incident ID.
 
-        ``stage``: the work that failed, such as "writing rows".
+        ``stage`` describes the work that failed, such as "writing rows".
         """
         self.counts[loop.value] += 1
         self.failed.add(loop)
@@ -81,20 +81,20 @@ class Failures:
 
 @dataclass(slots=True)
 class BackOff:
-    """A pause that doubles after each failure, up to ``max_pause_s``. All times are wall seconds."""
+    """An exponential backoff, capped at ``max_pause_s``. All times are in wall-clock seconds."""
 
     max_pause_s: float = MAX_BACK_OFF_S
     pause_s: float = 0.0
     until_s: float = 0.0
 
     def begin(self, now_s: float) -> None:
-        """Begin the next pause. Reset its length if the previous pause ended long ago."""
+        """Start the next pause, resetting the backoff if the previous pause ended long ago."""
         pause_s = 0.0 if self.ended_long_ago(now_s) else 2 * self.pause_s
         self.pause_s = min(max(pause_s, FIRST_BACK_OFF_S), self.max_pause_s)
         self.until_s = now_s + self.pause_s
 
     def left_s(self, now_s: float) -> float:
-        """Return the rest of the pause, or 0."""
+        """Return the time remaining in the current pause, or 0."""
         return max(self.until_s - now_s, 0.0)
 
     def ended_long_ago(self, now_s: float) -> bool:

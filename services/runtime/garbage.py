@@ -11,22 +11,22 @@ import sys
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 
-# Wall seconds between two collections of young objects. Each message on a courier's stream replaces some objects, and
-# Python counts only the net growth. On its own, it would wait until the objects of all streams are young, and scan them
-# in one long pause.
+# The interval between young-generation collections, in wall-clock seconds. Each message on a courier's stream replaces
+# some objects, but Python counts only net allocations. Left to itself, it would let young objects accumulate across all
+# streams, and then scan them in one long pause.
 YOUNG_EVERY_S = 0.1
-# Wall seconds between two checks of whether a full collection is needed.
+# How often to check whether a full collection is needed, in wall-clock seconds.
 OLD_EVERY_S = 3600.0
 # A full collection scans every object and blocks the process meanwhile, so it runs only once the number of allocated
 # blocks has grown by this factor since the last one. CPython's own heuristic uses the same factor.
 MIN_GROWTH = 1.25
 
-# Context managers that surround each full collection, for example to tell other processes about the pause.
+# Context managers that wrap each full collection, for example to warn other processes about the pause.
 around_full_collection: list[Callable[[], AbstractAsyncContextManager[None]]] = []
 
 
 async def collect_young() -> None:
-    """Collect young objects until cancelled."""
+    """Periodically collect the young generations, until cancelled."""
     while True:
         await asyncio.sleep(YOUNG_EVERY_S)
         gc.collect(1)

@@ -11,20 +11,20 @@ import asyncpg
 from dispatcher.core.errors import DispatchError
 from dispatcher.log.sql import DATABASE_ERRORS
 
-# Classes of SQLSTATE whose messages concern only the database: connection, resources, operator and system.
+# SQLSTATE classes whose messages never contain user data: connection, resource, operator, system and internal errors.
 SAFE_SQLSTATE_CLASSES = frozenset({"08", "53", "57", "58", "XX"})
-# Clients without a token can make these libraries log: asyncio logs each connection that it cannot accept, and gRPC and
-# aiohttp log each call that ends abnormally.
+# Unauthenticated clients can trigger log messages from these libraries: asyncio logs every connection that it cannot
+# accept, and gRPC and aiohttp log every request that ends abnormally.
 NOISY_LIBRARIES = ("asyncio", "grpc", "aiohttp")
-# The shortest time between two records of one kind from these libraries.
+# The minimum interval between records of the same kind from these libraries.
 EVERY_S = 1.0
 FORMAT = "%(asctime)s %(levelname)s %(message)s"
-# The largest number of kinds of records that the filter tracks.
+# The maximum number of record kinds that the filter tracks.
 MAX_KINDS = 1_000
 
 
 def redact_error(error: BaseException) -> str:
-    """Return the class of an error in one line, with its message if that concerns only the database or the system."""
+    """Summarise an error in one line: its class, plus its message if that concerns only the database or the OS."""
     kind = type(error).__name__
     if isinstance(error, asyncpg.PostgresError):
         state = str(error.sqlstate or "")
@@ -38,7 +38,7 @@ def redact_error(error: BaseException) -> str:
 
 
 def redacted_traceback(error: BaseException) -> str:
-    """Return the class of an unexpected error and its traceback, without its message."""
+    """Format an unexpected error's class and traceback, omitting its message."""
     return f"{type(error).__name__}\n{''.join(traceback.format_tb(error.__traceback__))}"
 
 
@@ -48,16 +48,16 @@ def describe_failure(error: BaseException) -> str:
 
 
 class OncePerSecond(logging.Filter):
-    """Pass one record of each kind every ``every_s`` seconds, with the number of records dropped since the last.
+    """A filter that passes one record of each kind every ``every_s`` seconds, noting how many it has dropped.
 
-    Records of one kind come from the same logger and have the same template. Records of other libraries always pass.
+    Records are of the same kind if they share a logger and template. Records from outside ``libraries`` always pass.
     """
 
     def __init__(self, libraries: tuple[str, ...] = NOISY_LIBRARIES, every_s: float = EVERY_S) -> None:
         super().__init__()
         self._libraries = libraries
         self._every_s = every_s
-        # By kind: the time of the last record that passed, and the number of dropped records since then.
+        # For each kind, when a record last passed and how many have been dropped since.
         self._seen: dict[tuple[str, str], tuple[float, int]] = {}
 
     def filter(self, record: logging.LogRecord) -> bool:
@@ -82,7 +82,7 @@ class OncePerSecond(logging.Filter):
 
 
 class Redaction(logging.Filter):
-    """Remove personal data from the errors that other libraries log: their text, and all lines but the first."""
+    """A filter that strips personal data from library errors by dropping the exception message and any extra lines."""
 
     def filter(self, record: logging.LogRecord) -> bool:
         error = record.exc_info[1] if record.exc_info else None
@@ -99,12 +99,11 @@ class Redaction(logging.Filter):
 
 
 def set_up() -> None:
-    """Log to standard error."""
+    """Configure logging to standard error, with rate limiting and redaction."""
     logging.basicConfig(level=logging.INFO, format=FORMAT)
     for handler in logging.getLogger().handlers:
         handler.addFilter(OncePerSecond())
         handler.addFilter(Redaction())
 
-    # This logger writes a traceback whenever the database does not respond, which the server itself reports in one
-    # line.
+    # This logger emits a traceback whenever the database is unreachable, which the server already reports in one line.
     logging.getLogger("asyncpg.pool").setLevel(logging.ERROR)

@@ -19,10 +19,10 @@ _Table: type[BaseModel] = create_model("_Table", __config__=ConfigDict(extra="fo
 
 
 def resolve_market_settings(settings: Settings) -> dict[str, Settings]:
-    """Return the settings of each market to serve, by its id.
+    """Return the settings for each market to be served, keyed by market ID.
 
-    A table in the file ``settings.markets`` overrides the general settings for its market. If the setting ``market`` is
-    set too, it selects markets from the file. Raises SettingsError with all errors of the file.
+    Each table in the ``settings.markets`` file overrides the global settings for its market. If the ``market`` setting
+    is also set, it selects markets from the file. Raises SettingsError, listing every error in the file.
     """
     if settings.markets is None:
         return {market_id: _apply_overrides(settings, market_id, {}) for market_id in settings.market}
@@ -49,7 +49,7 @@ def _apply_overrides(settings: Settings, market_id: str, table: Mapping[str, Any
 
 
 def _find_violations(tables: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a sentence for each error, with the market and the key."""
+    """Yield a message for each error in the markets file, identifying the market and the key."""
     for name, table in tables.items():
         if not isinstance(table, dict):
             yield f"{name} must be a table with the settings of a market, for example [paris]"

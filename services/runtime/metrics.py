@@ -18,17 +18,17 @@ from prometheus_client.registry import Collector
 from services.runtime.event_loop import LATENCY_BUCKETS_S, LoopMonitor
 from services.runtime.steps import Steps
 
-# --- Histograms of the worker
+# --- Worker metrics
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MarketMetrics:
-    """The metrics of one market.
+    """The metrics for one market.
 
     Attributes:
-        append: Seconds of an append to the log.
-        stages: Seconds of each stage of a round, with the labels market and stage.
-        lost_events: Acknowledged events that the log has lost.
+        append: Log append latency, in seconds.
+        stages: The duration of each matching round stage in seconds, labelled by market and stage.
+        lost_events: The number of acknowledged events that the log has lost.
     """
 
     market_id: str
@@ -47,11 +47,11 @@ class MarketMetrics:
 
 
 class ServiceMetrics:
-    """The histograms of a process.
+    """The metrics shared by all markets in a process.
 
     Attributes:
-        loop: Measures the load on the event loop.
-        router: Seconds of a request to a router.
+        loop: The event loop monitor.
+        router: Router request latency, in seconds.
     """
 
     def __init__(self, registry: CollectorRegistry) -> None:
@@ -90,7 +90,7 @@ class ServiceMetrics:
         self.router = Histogram("gig_router_request_seconds", text, registry=registry, buckets=LATENCY_BUCKETS_S)
 
     def for_market(self, market_id: str) -> MarketMetrics:
-        """Return the metrics of one market."""
+        """Return the metrics labelled for one market."""
         return MarketMetrics(
             market_id=market_id,
             append=self._append.labels(market_id),
@@ -102,17 +102,17 @@ class ServiceMetrics:
         )
 
     def remove(self, market_id: str) -> None:
-        """Forget a market that this process no longer serves."""
+        """Remove the series for a market that this process no longer serves."""
         histograms = self._append, self._stages, self._eta_errors
         for metric in (*histograms, self._lost_events, self._failing_webhooks, self._webhook_lag):
             metric.remove_by_labels({"market": market_id})
 
 
-# --- The page /metrics
+# --- The /metrics endpoint
 
 
 class Registry(CollectorRegistry):
-    """A registry whose ``preparations`` are awaited before each scrape, because collectors cannot work in slices."""
+    """A registry that awaits its ``preparations`` before each scrape, because collectors cannot yield to the loop."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -120,7 +120,7 @@ class Registry(CollectorRegistry):
 
 
 def make_process_registry() -> Registry:
-    """Return a registry that has the version, CPU time, memory and open files of this process."""
+    """Return a registry that exports this process's version, CPU time, memory usage and open file count."""
     registry = Registry()
     ProcessCollector(registry=registry)
     build = Gauge("gig_build_info", "Always 1, labelled with the running version", ["version"], registry=registry)
@@ -130,7 +130,7 @@ def make_process_registry() -> Registry:
 
 @dataclass(frozen=True, slots=True)
 class _Collected(Collector):
-    """Metrics whose values are already read, so that another thread can format them."""
+    """A snapshot of collected metrics, which another thread can safely format."""
 
     metrics: list[Metric]
 
@@ -139,9 +139,9 @@ class _Collected(Collector):
 
 
 async def render_metrics(registry: Registry, accept: str) -> tuple[bytes, str]:
-    """Return the metrics in the format that the header Accept asks for, and its content type.
+    """Render the metrics in the format requested by the Accept header, and return the body and content type.
 
-    Collectors read state that the event loop changes, so they run on the loop. It serves calls between two metrics.
+    Collectors read state that the event loop mutates, so they run on the loop, yielding to requests between metrics.
     """
     try:
         encode, content_type = choose_encoder(accept)
@@ -161,11 +161,11 @@ async def render_metrics(registry: Registry, accept: str) -> tuple[bytes, str]:
     return body, content_type
 
 
-# --- The Prometheus that keeps the metrics
+# --- Prometheus status
 
 
 class NoPrometheus(StrEnum):
-    """Why a server has no Prometheus to query."""
+    """The reason why a server has no Prometheus to query."""
 
     NOT_CONFIGURED = auto()
     INSTALLING = auto()
@@ -175,10 +175,10 @@ class NoPrometheus(StrEnum):
 
 @dataclass(slots=True)
 class PrometheusStatus:
-    """Where a server queries its Prometheus, or why it cannot. It changes while the server runs.
+    """The current location of a server's Prometheus, or the reason it is unavailable. Updated at run time.
 
     Attributes:
-        url: Without a final slash; empty while there is no Prometheus. One that is starting does not respond yet.
+        url: The base URL, without a trailing slash, or empty if there is no Prometheus. It may still be starting up.
         reason: Why ``url`` is empty.
     """
 
@@ -191,11 +191,11 @@ class PrometheusStatus:
 
 @dataclass(slots=True)
 class BackupStatus:
-    """How the backups of a server go. It changes while the server runs.
+    """The current status of a server's backups. Updated at run time.
 
     Attributes:
-        newest_s: The Unix time of the newest backup; 0 if there is none.
-        failure: Why the last attempt has failed; empty if it has not.
+        newest_s: The Unix time of the latest backup, or 0 if there is none.
+        failure: Why the last attempt failed, or an empty string if it did not.
     """
 
     newest_s: float = 0.0
@@ -206,11 +206,11 @@ class BackupStatus:
 
 
 class PortTaken(RuntimeError):
-    """The server cannot listen on an address, for example because another process uses the port."""
+    """The server cannot listen on an address, for example because the port is already in use."""
 
 
 def status_routes(registry: Registry, ready: Callable[[], bool]) -> list[web.RouteDef]:
-    """Return the routes /metrics, /healthz and /readyz."""
+    """Return the routes for /metrics, /healthz and /readyz."""
 
     async def metrics(request: web.Request) -> web.Response:
         body, content_type = await render_metrics(registry, request.headers.get("Accept", ""))

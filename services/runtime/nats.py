@@ -33,12 +33,12 @@ INBOX = "_INBOX"
 
 @dataclass(frozen=True, slots=True)
 class NatsIdentity:
-    """The NATS servers and what identifies this process to them.
+    """The NATS server addresses and this process's credentials.
 
     Attributes:
-        servers: URLs without passwords.
-        user: Empty if the servers ask for none.
-        credentials: A file with a signed identity and its key.
+        servers: The server URLs, without usernames or passwords.
+        user: The username, or an empty string if the servers do not require one.
+        credentials: A credentials file containing a signed user JWT and its key.
     """
 
     servers: tuple[str, ...]
@@ -49,7 +49,7 @@ class NatsIdentity:
 
     @classmethod
     def from_settings(cls, settings: ClusterSettings) -> NatsIdentity:
-        """Return the identity that the settings describe. Raises SettingsError if one of their files is not valid."""
+        """Build an identity from the settings. Raises SettingsError if a credentials or TLS file is invalid."""
         urls = [urlsplit(url.strip()) for url in settings.nats.split(",")]
         servers = tuple(f"{url.scheme}://{url.netloc.rpartition('@')[2]}" for url in urls)
 
@@ -67,12 +67,12 @@ class NatsIdentity:
 
     @property
     def inbox_prefix(self) -> str:
-        """Return the first part of the subjects of responses. Each user may read only its own prefix."""
+        """Return the prefix for reply subjects. Each user may subscribe only to its own prefix."""
         return f"{INBOX}.{self.user}" if self.user else INBOX
 
     @property
     def options(self) -> dict[str, Any]:
-        """Return the arguments with which the client of NATS uses this identity."""
+        """Return the NATS client's connection options for this identity."""
         options: dict[str, Any] = {"servers": list(self.servers), "inbox_prefix": self.inbox_prefix, "tls": self.tls}
         if self.credentials is not None:
             options["user_credentials"] = str(self.credentials)
@@ -83,7 +83,7 @@ class NatsIdentity:
 
 
 def _read_user(credentials: Path) -> str:
-    """Return the name of the user in a credentials file, whose first block is a signed token."""
+    """Read the username from the JWT in a credentials file."""
     try:
         lines = credentials.read_text("utf-8-sig").splitlines()
         token = lines[lines.index("-----BEGIN NATS USER JWT-----") + 1].strip()
@@ -95,7 +95,7 @@ def _read_user(credentials: Path) -> str:
 
 
 def _build_tls_context(settings: ClusterSettings) -> ssl.SSLContext | None:
-    """Return the context for TLS, or None if no setting turns it on. URLs with the scheme tls need none."""
+    """Build a TLS context, or return None if no TLS files are configured. A tls:// URL works without a context."""
     if settings.nats_ca is None and settings.nats_certificate is None:
         return None
 
@@ -118,12 +118,12 @@ def _build_tls_context(settings: ClusterSettings) -> ssl.SSLContext | None:
 
 # --- Connecting
 
-# Attempts to reach each server before a process gives up at its start. A connected process never gives up.
+# Connection attempts per server before giving up at startup. Once connected, a process retries forever.
 FIRST_ATTEMPTS = 3
-# The base and the limit of the exponential backoff between attempts to reconnect to a server, in seconds.
+# The base and maximum delay of the exponential reconnection backoff, in seconds.
 MIN_WAIT_S = 0.05
 MAX_WAIT_S = 0.5
-# Seconds between two keepalive checks. A server that misses two of them counts as lost.
+# The keepalive interval, in seconds. A server that misses two pings is considered lost.
 CHECK_EVERY_S = 1
 
 # A key that close_nats sets in a client's options, so that a deliberate close is not logged as an error.
@@ -134,7 +134,7 @@ HARMLESS = "returning true from eof_received() has no effect when using ssl"
 
 
 class NatsError(RuntimeError):
-    """NATS is missing, cannot run or cannot be reached. The message says what to do."""
+    """NATS is not installed, cannot run or is unreachable. The message explains how to fix the problem."""
 
 
 async def connect_nats(
@@ -143,17 +143,17 @@ async def connect_nats(
     on_reconnect: Callable[[], None] = lambda: None,
     on_refusal: Callable[[str], None] | None = None,
 ) -> Client:
-    """Connect to one of the servers in the settings, and to another one whenever the connection is lost.
+    """Connect to one of the configured servers, and reconnect automatically whenever the connection is lost.
 
     Args:
-        settings: The servers, and the identity of this process.
-        name: The name of the process in the servers' list of connections.
-        on_reconnect: Called when a lost connection is back.
-        on_refusal: Called with the server's error if the user may not use a subject. By default, it is logged.
+        settings: The server addresses and this process's credentials.
+        name: The connection name, as shown in the servers' connection lists.
+        on_reconnect: Called after reconnecting, and when a slow consumer has dropped messages.
+        on_refusal: Called with the server's message on a permissions violation. By default, the message is logged.
 
     Raises:
-        NatsError: No server accepts the first connection.
-        SettingsError: A file in the settings is invalid.
+        NatsError: The initial connection failed on every server.
+        SettingsError: A file specified in the settings is invalid.
     """
     identity = NatsIdentity.from_settings(settings)
     logging.getLogger("asyncio").addFilter(_should_log)
@@ -175,7 +175,7 @@ async def connect_nats(
         )
     except (ClientError, OSError) as error:
         errors = callbacks.early_errors or [error]
-        # Prefer an error that a server sent, because it says more than a closed connection.
+        # Prefer an error sent by a server, which is more informative than a closed connection.
         cause = next((failure for failure in errors if isinstance(failure, ClientError)), errors[-1])
         raise NatsError(
             f"cannot connect to NATS at {', '.join(identity.servers)} ({_describe(cause)}): check that it runs, and "
@@ -183,23 +183,23 @@ async def connect_nats(
         ) from None
 
     callbacks.on_connected()
-    client.options["max_reconnect_attempts"] = -1  # without a limit
+    client.options["max_reconnect_attempts"] = -1  # unlimited
     return client
 
 
 async def close_nats(client: Client) -> None:
-    """End a connection."""
+    """Close a connection without logging it as an error."""
     client.options[CLOSING] = True
     await client.close()
 
 
 def is_forbidden(error: Exception | None) -> bool:
-    """Return whether a server has refused a message or a subscription, because the user may not use its subject."""
+    """Return whether an error means that the user is not permitted to publish or subscribe to a subject."""
     return error is not None and "permissions violation" in str(error).lower()
 
 
 async def flush_all(client: Client) -> None:
-    """Return when the server has handled everything that the client has sent, for example new subscriptions."""
+    """Wait until the server has processed everything the client has sent, such as new subscriptions."""
     # Flush twice, because the client can send the first flush's request ahead of its buffered commands.
     await client.flush()
     await client.flush()
@@ -216,13 +216,13 @@ def _next_server(servers: list[Server], _info: Mapping[str, Any]) -> tuple[Serve
         return server, 0.0
 
     max_wait_s = min(MAX_WAIT_S, MIN_WAIT_S * 2 ** min(server.reconnects, 10))
-    return server, random.uniform(max_wait_s / 2, max_wait_s)  # so that processes do not all return at the same time
+    return server, random.uniform(max_wait_s / 2, max_wait_s)  # jitter, so that processes do not reconnect in lockstep
 
 
 class _ConnectionCallbacks:
-    """Write to the log what happens to a connection.
+    """Callbacks that log a connection's errors and state changes.
 
-    ``early_errors``: the errors before the first connection, which are not in the log: connect_nats raises them.
+    Errors before the first connection are collected in ``early_errors`` instead, for connect_nats to raise.
     """
 
     def __init__(
@@ -237,10 +237,10 @@ class _ConnectionCallbacks:
         self._logged = ""
 
     async def on_error(self, error: Exception) -> None:
-        """Report an error. While the servers are down, the same error repeats, and is reported only once."""
+        """Log an error. While disconnected, log a repeating error only once."""
         self._last_error = error
         if isinstance(error, SlowConsumerError):
-            self._on_reconnect()  # messages are lost, as with a lost connection
+            self._on_reconnect()  # messages were dropped, just as in a disconnection
         if not self._connected_once:
             self.early_errors.append(error)
             return
@@ -268,14 +268,14 @@ class _ConnectionCallbacks:
         log.info("Connected to NATS again, at %s", server.netloc if server else "another server")
 
     async def on_closed(self) -> None:
-        """Report a connection that a server has ended for good, for example because its user was removed."""
+        """Log an error if a server has closed the connection permanently, for example because the user was removed."""
         error = self._client.last_error
         if CLOSING not in self._client.options and error is not None and error is not self._last_error:
             log.error("NATS has closed the connection (%s). Restart this process", _describe(error))
 
 
 def _describe(error: Exception) -> str:
-    """Return an error in words. Messages of NATS name subjects and users, but no people."""
+    """Describe an error. NATS messages are safe to log: they mention subjects and NATS users, but never people."""
     if isinstance(error, ClientError) and not isinstance(error, OSError):
         return re.sub(r"^'(.*)'\Z", r"\1", str(error).removeprefix("nats: ").strip())
     return redact_error(error)
@@ -283,23 +283,23 @@ def _describe(error: Exception) -> str:
 
 @asynccontextmanager
 async def nats_connection(settings: ClusterSettings, name: str, user: str) -> AsyncIterator[Client]:
-    """Connect to NATS during the block.
+    """Connect to NATS for the duration of the block.
 
     Args:
-        settings: The servers, and the identity of this process.
-        name: The name of the process in the servers' list of connections.
-        user: The NATS user that may do this work, for the error message.
+        settings: The server addresses and this process's credentials.
+        name: The connection name, as shown in the servers' connection lists.
+        user: The NATS user that has the required permissions, for the error message.
 
     Raises:
-        NatsError: No server can be reached, or one refuses a message or a subscription. A refusal ends the block at
-            once, because the work would wait for a response that never comes.
+        NatsError: No server is reachable, or permission to publish or subscribe was denied. A denial cancels the block
+            immediately, because it would otherwise wait for a response that never comes.
     """
     refusals: list[str] = []
     scope = asyncio.timeout(None)
 
     def end(refusal: str) -> None:
         refusals.append(refusal)
-        with suppress(RuntimeError):  # the block is ending already
+        with suppress(RuntimeError):  # the block is already exiting
             scope.reschedule(asyncio.get_running_loop().time())
 
     client = await connect_nats(settings, name, on_refusal=end)

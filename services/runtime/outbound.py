@@ -16,23 +16,23 @@ from aiohttp.connector import Connection
 
 # --- Addresses
 
-# IPv6 addresses whose last 32 bits are an IPv4 address, for networks that translate between both (RFC 6052).
+# The NAT64 prefix, whose addresses embed an IPv4 address in their last 32 bits (RFC 6052).
 TRANSLATED = ipaddress.IPv6Network("64:ff9b::/96")
 # The only IPv6 addresses that are assigned to hosts on the internet (RFC 4291).
 GLOBAL_UNICAST = ipaddress.IPv6Network("2000::/3")
-# Special purposes that some versions of Python count as global: protocols such as Teredo, 6to4, and documentation.
+# Special-purpose ranges that some Python versions treat as global, such as those for Teredo, 6to4 and documentation.
 SPECIAL = tuple(map(ipaddress.ip_network, ("192.0.0.0/24", "192.88.99.0/24", "2001::/23", "2002::/16", "3fff::/20")))
 
 
 class PrivateAddress(OSError):
-    """A host has an address in a private network."""
+    """A host resolves to an address in a private network."""
 
 
 def is_public(address: str) -> bool:
-    """Return whether a text is the standard form of a global unicast address, or of its translation by NAT64."""
+    """Return whether a string is a global unicast address in standard notation, or the NAT64 form of one."""
     try:
         ip = ipaddress.ip_address(address)
-    except ValueError:  # the system reads 2130706433 and 0177.1 as addresses too
+    except ValueError:  # reject forms such as 2130706433 and 0177.1, which the OS also accepts as addresses
         return False
 
     if isinstance(ip, ipaddress.IPv6Address):
@@ -45,7 +45,7 @@ def is_public(address: str) -> bool:
 
 
 async def find_private_address(host: str) -> str:
-    """Return an address of a host in a private network. It is empty if there is none, or if the look-up fails."""
+    """Return a private address that a host resolves to, or an empty string if there is none or the lookup fails."""
     try:
         address_infos = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
@@ -56,9 +56,9 @@ async def find_private_address(host: str) -> str:
 
 
 def _open_public_socket(address: tuple[Any, ...]) -> socket.socket:
-    """Return a socket for an address that was looked up (as by ``getaddrinfo``). Raises PrivateAddress.
+    """Open a socket for a resolved address in ``getaddrinfo`` format. Raises PrivateAddress if it is not public.
 
-    The check comes after the look-up, so that a name cannot resolve to another address later (DNS rebinding).
+    Checking after resolution prevents DNS rebinding, in which a name later resolves to a different address.
     """
     family, kind, protocol, _, target = address
     if not is_public(target[0]):
@@ -68,26 +68,26 @@ def _open_public_socket(address: tuple[Any, ...]) -> socket.socket:
 
 # --- Responses
 
-# The connection ends once a response has come in more bytes or pieces. Each piece costs processor time.
+# The connection is aborted if a response exceeds this many bytes or chunks. Each chunk costs CPU time.
 MAX_RESPONSE_BYTES = 256 << 10
 MAX_RESPONSE_PIECES = 64
-# The bytes in which to look for the status.
+# How many bytes to search for the status line.
 MAX_STATUS_BYTES = 16 << 10
-# Seconds for the headers to follow the status.
+# The timeout for the headers to arrive after the status line, in seconds.
 HEADERS_WITHIN_S = 1.0
 # Any informational responses (1xx), then the status.
 _STATUS = re.compile(rb"\A(?:\s*+HTTP/1\.\d 1\d\d.*?\n\r?\n)*+\s*+HTTP/1\.\d ([2-5]\d\d)\s", re.DOTALL)
 
 
 class OnlyStatus(Exception):
-    """A response has a status, but what follows it is damaged, too long or too late."""
+    """A response has a valid status line, but the rest is malformed, too long or too slow to arrive."""
 
     def __init__(self, status: int) -> None:
         self.status = status
 
 
 class _Response(aiohttp.ClientResponse):
-    """Limits what an endpoint sends, and keeps the status of an unreadable response. No option of aiohttp does that."""
+    """A size-limited response that keeps the status even if the rest is unreadable. aiohttp has no option for this."""
 
     async def start(self, connection: Connection) -> aiohttp.ClientResponse:
         """Read the status and the headers. Raises OnlyStatus."""
@@ -113,7 +113,7 @@ class _Response(aiohttp.ClientResponse):
             else:
                 type(protocol).data_received(protocol, data)
 
-        # It stays until the next request, because an endpoint can also send on an idle connection.
+        # Leave the hook installed until the next request, because an endpoint can also send data on an idle connection.
         protocol.data_received = receive
         try:
             async with asyncio.timeout(None) as limit:
@@ -127,14 +127,14 @@ class _Response(aiohttp.ClientResponse):
 
 
 def open_guarded_session(*, allow_private: bool, **options: Any) -> aiohttp.ClientSession:
-    """Return a session that keeps no cookies, and in which no request waits for the connection of another one.
+    """Create a session that does not store cookies, and never makes one request wait for another's connection.
 
-    A request can raise OnlyStatus. Read no body.
+    Requests may raise OnlyStatus. Callers must not read the response body.
 
     Args:
         allow_private: If false, a request to a private network raises ClientConnectorError, whose ``os_error`` is
             PrivateAddress.
-        **options: Other arguments of the session, such as ``timeout``.
+        **options: Additional session arguments, such as ``timeout``.
     """
     return aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(limit=0, socket_factory=None if allow_private else _open_public_socket),

@@ -22,9 +22,9 @@ from multiprocessing.process import BaseProcess
 from queue import SimpleQueue
 from typing import Any, ParamSpec, TypeVar, cast
 
-# Seconds to wait for the end of a killed process.
+# How long to wait for a killed process to exit, in seconds.
 END_LIMIT_S = 1.0
-# Ctrl-C and service managers send these to the whole process group. Only the parent must act on them.
+# Ctrl-C and service managers send these signals to the whole process group, but only the parent should handle them.
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 Arguments = ParamSpec("Arguments")
@@ -32,18 +32,18 @@ Result = TypeVar("Result")
 
 
 class ChildTraceback(Exception):
-    """The traceback of an error in a child process, as the cause of that error in the parent."""
+    """The traceback of an exception in a child process, attached as its cause when the parent re-raises it."""
 
 
 class ProcessPool(Executor):
-    """Up to ``size`` child processes, which start with the first calls. The end of a ``with`` block kills them.
+    """A pool of up to ``size`` child processes, which are started on demand and killed when the ``with`` block exits.
 
-    A call fails with BrokenProcessPool if its process has ended.
+    A call fails with BrokenProcessPool if its process has died.
 
     Args:
-        size: The largest number of processes.
+        size: The maximum number of processes.
         initializer: Called in each process before its first call.
-        initargs: The arguments of ``initializer``.
+        initargs: The arguments for ``initializer``.
 
     Attributes:
         processes: The processes started so far.
@@ -60,13 +60,13 @@ class ProcessPool(Executor):
         # Each thread sends a call to an idle process, and waits for the result.
         self._threads = ThreadPoolExecutor(size)
         self._lock = threading.Lock()
-        # Without this, Python would wait forever for the processes of a pool that is still open at its exit.
+        # Otherwise, if the pool is still open at exit, Python would wait forever for its processes.
         atexit.register(self.shutdown)
 
     def submit(
         self, fn: Callable[Arguments, Result], /, *args: Arguments.args, **kwargs: Arguments.kwargs
     ) -> Future[Result]:
-        """Return the future result of a call in a child process. Raises RuntimeError after ``shutdown``."""
+        """Schedule a call in a child process and return its future. Raises RuntimeError after ``shutdown``."""
         with self._lock:
             if len(self.processes) < self._size:
                 self._start_process()
@@ -93,7 +93,7 @@ class ProcessPool(Executor):
         # Launch the resource tracker now. Otherwise process.start() would launch it, which unblocks the signals.
         resource_tracker.ensure_running()
 
-        # The process inherits blocked signals, so they cannot end it before it has begun to ignore them.
+        # The child inherits the signal mask, so these signals cannot kill it before it starts ignoring them.
         old_mask = signal.pthread_sigmask(signal.SIG_BLOCK, STOP_SIGNALS)
         try:
             with child_end:
@@ -119,7 +119,7 @@ class ProcessPool(Executor):
 
 
 def _serve(pipe: Connection, initializer: Callable[..., object] | None, initargs: tuple[Any, ...]) -> None:
-    """Run the calls from the pipe in a child process. Send back each result, or the error with its traceback."""
+    """Run the child process's loop: execute each call from the pipe, and send back its result or its exception."""
     for number in STOP_SIGNALS:
         signal.signal(number, signal.SIG_IGN)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, STOP_SIGNALS)
@@ -134,7 +134,7 @@ def _serve(pipe: Connection, initializer: Callable[..., object] | None, initargs
         except BaseException as error:  # the caller decides what an error means
             try:
                 pipe.send((error, traceback.format_exc()))
-            except OSError:  # the parent has ended
+            except OSError:  # the parent has exited
                 return
 
 

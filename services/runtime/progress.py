@@ -12,29 +12,29 @@ from typing import Protocol
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeElapsedColumn
 
-# Wall seconds between two lines about the progress in a server's log.
+# The interval between progress messages in a server's log, in wall-clock seconds.
 LOG_EVERY_S = 10.0
 
 
 class ProgressCallback(Protocol):
-    """Called repeatedly during long work."""
+    """A callback that a long-running operation calls repeatedly to report its progress."""
 
     def __call__(self, share: float | None, text: str = "") -> None:
         """Report progress.
 
         Args:
-            share: How much is done, from 0 to 1, or None while the total is unknown.
-            text: The new description of the bar; empty to keep the present one.
+            share: The fraction completed, from 0 to 1, or None while the total is unknown.
+            text: A new description for the bar, or an empty string to keep the current one.
         """
         ...
 
 
 def ignore_progress(share: float | None, text: str = "") -> None:
-    """Ignore the progress."""
+    """Discard a progress report."""
 
 
 def log_progress(logger: logging.Logger, description: str) -> ProgressCallback:
-    """Return a callback that logs the progress every LOG_EVERY_S seconds. Short work logs nothing."""
+    """Return a callback that logs progress every LOG_EVERY_S seconds. Shorter operations log nothing."""
     due_s = monotonic() + LOG_EVERY_S
 
     def report(share: float | None, text: str = "") -> None:
@@ -55,7 +55,7 @@ def progress_bar(text: str) -> Iterator[ProgressCallback]:
         yield from _progress_line(text)
         return
 
-    # Without a terminal, the bar would never be shown, and leave an empty line.
+    # Without a terminal, the bar would never be visible but would still leave a blank line.
     with Progress(*columns, console=console, transient=True, disable=not console.is_terminal) as bar:
         task = bar.add_task(text, total=None)
 
@@ -66,7 +66,7 @@ def progress_bar(text: str) -> Iterator[ProgressCallback]:
 
 
 def _progress_line(description: str) -> Iterator[ProgressCallback]:
-    """Show the progress as a line that overwrites itself. In a notebook, a bar would need widgets."""
+    """Show progress as a line that overwrites itself, for notebooks, where a bar would require widgets."""
     last_line = ""
 
     def show(line: str) -> None:

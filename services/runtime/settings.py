@@ -42,11 +42,11 @@ from dispatcher.core.times import END_OF_EVENTS_S, EPOCH
 from geo.zones.documents import MAX_BYTES
 
 PREFIX = "GIG_"
-# Commands read this file in the current folder, unless they are given another one.
+# Commands read this file from the working directory, unless another is specified.
 FILE = "gig.toml"
-# Environment variables that are not settings: options of some commands, and a switch for tests.
+# Environment variables that are not settings: command-specific options, and a switch for tests.
 OTHER_VARIABLES = ("GIG_CONFIG", "GIG_TARGET", "GIG_TOKEN", "GIG_TOOLS_REQUIRED")
-# Bytes: the largest zone document, and the other fields of its message.
+# Room for the largest zone document, plus the other fields in its message.
 MAX_MESSAGE_BYTES = MAX_BYTES + (64 << 10)
 
 
@@ -54,23 +54,23 @@ S = TypeVar("S", bound="Settings")
 
 
 class SettingsError(ValueError):
-    """A setting has an invalid value. The message names the setting and says what to do."""
+    """A setting has an invalid value. The message identifies the setting and explains how to fix it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Unit:
-    """The unit of a setting, in the plural."""
+    """An annotation that gives a setting's unit, in the plural."""
 
     name: str
 
     @staticmethod
     def get_name(field: FieldInfo) -> str:
-        """Return the unit of a setting's field, empty for a setting without one."""
+        """Return a setting's unit, or an empty string if it has none."""
         return next((rule.name for rule in field.metadata if isinstance(rule, Unit)), "")
 
 
 def default_data_dir() -> Path:
-    """Return the user's data directory. Root gets /var/lib/gig-dispatch, which PostgreSQL's user can access."""
+    """Return the user's data directory. For root, use /var/lib/gig-dispatch, which the PostgreSQL user can access."""
     if os.geteuid() == 0:
         return Path("/var/lib/gig-dispatch")
     return Path(platformdirs.user_data_dir("gig-dispatch"))
@@ -79,14 +79,14 @@ def default_data_dir() -> Path:
 ADDRESS = r"^(\[[0-9a-fA-F:]+\]|[^:\s]*):[0-9]{1,5}$"
 REMOTE_ADDRESS = r"^(\[[0-9a-fA-F:]+\]|[A-Za-z0-9._-]+):[1-9][0-9]{0,4}$"
 MARKET = r"^[A-Za-z0-9._-]{1,64}$"
-# Names of processes are parts of NATS subjects, which dots and spaces would divide.
+# Process names are used as tokens in NATS subjects, so they cannot contain dots or spaces.
 NAME = r"^[A-Za-z0-9_-]{1,64}$"
 PERSON = r"^[A-Za-z0-9._:@-]{0,128}$"
 HTTP_URL = r"^(https?://[^/\s?#]+[^\s?#]*)?$"
 GEOCODER = r"^((photon|nominatim|pelias)\+https?://[^/\s?#]+[^\s#]*)?$"
 LIFETIME = r"^[1-9][0-9]{0,5}[smhd]$"
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-# The error message for a value that does not match each pattern.
+# The error message for each pattern, shown when a value does not match it.
 PATTERNS = {
     LIFETIME: "must be a time such as 30m, 12h or 7d",
     ADDRESS: "must be host:port, for example 127.0.0.1:50051 or [::1]:50051",
@@ -98,15 +98,15 @@ PATTERNS = {
     GEOCODER: "must be a URL after photon+, nominatim+ or pelias+, for example photon+http://localhost:2322",
 }
 MAX_PORT = 65_535
-# Hosts with which a server listens on all networks.
+# Wildcard hosts, which make a server listen on all interfaces.
 ALL_NETWORKS = ("", "0.0.0.0", "[::]")
-# Replaying this many events takes about as long as saving a snapshot: a second.
+# Replaying this many events takes about as long as saving a snapshot: roughly one second.
 SNAPSHOT_EVERY = 5_000
 METRICS_ADDRESS = "127.0.0.1:9465"
 
 
 def is_local(address: str) -> bool:
-    """Return whether only this machine reaches an address (host:port)."""
+    """Return whether an address (host:port) is reachable only from this machine."""
     host = address.rpartition(":")[0].strip("[]")
     try:
         return ip_address(host).is_loopback
@@ -115,19 +115,19 @@ def is_local(address: str) -> bool:
 
 
 def _check_port(address: str) -> str:
-    """Return the address. Raises if its port is too large, because some systems would use the port modulo 65,536."""
+    """Reject a port that is out of range, because some systems would silently wrap it modulo 65,536."""
     port = int(address.rpartition(":")[2])
     if port > MAX_PORT:
         raise PydanticCustomError("port", f"port {port} must be at most {MAX_PORT}")
     return address
 
 
-# Hosts with ports, separated by commas, after the name and password.
+# The part of a database URL after the credentials: comma-separated hosts with optional ports.
 HOSTS = re.compile(r"((\[[^\[\]]*\]|[^:\[\],]*)(:[0-9]{1,5})?(,|$))*")
 
 
 def _check_database_url(url: str) -> str:
-    """Return the URL if it has a valid form. The error does not repeat the URL, because it may contain a password."""
+    """Validate a database URL. The error omits the URL, because it may contain a password."""
     scheme, _, rest = url.partition("://")
     hosts = re.split(r"[/?#]", rest, maxsplit=1)[0].rpartition("@")[2]
     if url and (scheme not in ("postgresql", "postgres") or not HOSTS.fullmatch(hosts)):
@@ -140,7 +140,7 @@ def _check_database_url(url: str) -> str:
 
 
 def _check_geocoder(setting: str) -> str:
-    """Return the setting. Raises if its URL has an invalid host or port, and does not repeat its password."""
+    """Validate the geocoder URL's host and port. The error omits the URL, because it may contain a password."""
     try:
         URL(setting.partition("+")[2])
     except ValueError:
@@ -149,7 +149,7 @@ def _check_geocoder(setting: str) -> str:
 
 
 def _check_time_zone(name: str) -> str:
-    """Return the name of a time zone, or an empty one. Raises if there is no such zone."""
+    """Validate an optional IANA time zone name."""
     if not name:
         return ""
 
@@ -160,7 +160,7 @@ def _check_time_zone(name: str) -> str:
 
 
 def parse_map_centre(text: str) -> tuple[float, float]:
-    """Return the degrees of a text such as 42.51,1.52. Raises ValueError."""
+    """Parse a latitude and longitude in degrees, such as 42.51,1.52. Raises ValueError."""
     with suppress(ValueError):
         latitude, longitude = map(float, text.split(","))
         if abs(latitude) <= 85 and abs(longitude) <= 180:  # Web Mercator maps end at about 85 degrees of latitude
@@ -175,7 +175,7 @@ def _check_position(text: str) -> str:
 
 
 def _check_router(url: str) -> str:
-    """Return a router's URL, or an empty one. The error does not repeat the URL, because it may contain a password."""
+    """Validate an optional router URL. The error omits the URL, because it may contain a password."""
     try:
         parts = urlsplit(url)
         is_valid = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and " " not in url
@@ -198,7 +198,7 @@ def _path_or_url(value: Any) -> Path | str | None:
 
 
 def _to_string_list(value: Any) -> list[str] | None:
-    """Return a string, or a list of strings from a repeated option, as a list. Return None for anything else."""
+    """Normalise a string, or a list of strings from a repeated option, to a list. Return None for anything else."""
     if isinstance(value, str):
         return [value]
     if isinstance(value, list) and all(isinstance(text, str) for text in value):
@@ -207,20 +207,20 @@ def _to_string_list(value: Any) -> list[str] | None:
 
 
 def _split_names(value: Any) -> Any:
-    """Split strings of names that are separated by commas or spaces."""
+    """Split comma- or space-separated names into a list."""
     texts = _to_string_list(value)
     if texts is None:
         return value
     return " ".join(texts).replace(",", " ").split()
 
 
-# What browsers send as the origin of a page: in lower case, without a path.
+# An origin as browsers send it: in lower case, and without a path.
 ORIGIN = re.compile(r"[a-z][a-z0-9+.-]*://([a-z0-9._-]+|\[[0-9a-f:]+\])(:[0-9]{1,5})?")
 DEFAULT_PORTS = {"http": ":80", "https": ":443"}
 
 
 def _check_origin(origin: str) -> str:
-    """Return an origin, or ``*`` for all. Raises if no browser sends it in this form."""
+    """Validate that an origin is either ``*`` or in the exact form that browsers send."""
     if origin != "*" and not ORIGIN.fullmatch(origin):
         example = "must be an origin in lower case, such as https://app.example.com, or * for all"
         raise PydanticCustomError("origin", f"{origin!r} {example}")
@@ -232,7 +232,7 @@ def _check_origin(origin: str) -> str:
 
 
 def _check_public_url(url: str) -> str:
-    """Return the origin of a URL without a path, as browsers write it, or an empty string."""
+    """Validate an optional URL that has no path, and normalise it to an origin as browsers send it."""
     if not url:
         return ""
 
@@ -248,7 +248,7 @@ def _check_public_url(url: str) -> str:
 
 
 def is_protected_url(url: str) -> bool:
-    """Return whether requests to a URL are safe from the network: it has https, or is on this machine."""
+    """Return whether requests to a URL are safe from eavesdropping, because it uses HTTPS or is on this machine."""
     try:
         parts = URL(url)
         if parts.scheme == "https":
@@ -259,7 +259,7 @@ def is_protected_url(url: str) -> bool:
 
 
 def _check_issuer(url: str) -> str:
-    """Return the URL of an identity provider, or an empty one."""
+    """Validate an optional identity provider URL."""
     if url and (not is_protected_url(url) or re.search(r"[\s?#@]|/\.well-known/", url)):
         text = "must be the issuer's URL, such as https://id.example.com/realms/gig; http:// works only on this machine"
         raise PydanticCustomError("oidc_issuer", text)
@@ -267,12 +267,12 @@ def _check_issuer(url: str) -> str:
 
 
 def parse_lifetime(lifetime: str) -> int:
-    """Return the seconds of a time that matches LIFETIME."""
+    """Convert a duration that matches LIFETIME, such as 12h, to seconds."""
     return int(lifetime[:-1]) * UNITS_S[lifetime[-1]]
 
 
 def _split_markets(value: Any) -> Any:
-    """Split strings of market ids that are separated by commas."""
+    """Split comma-separated market IDs into a list."""
     texts = _to_string_list(value)
     if texts is None:
         return value
@@ -280,7 +280,7 @@ def _split_markets(value: Any) -> Any:
 
 
 def _check_distinct(names: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the names. Raises if one occurs twice."""
+    """Reject duplicate market IDs."""
     duplicates = [name for name, count in Counter(names).items() if count > 1]
     if duplicates:
         raise PydanticCustomError("twice", f"{', '.join(duplicates)} occurs more than once: name each market once")
@@ -289,7 +289,7 @@ def _check_distinct(names: tuple[str, ...]) -> tuple[str, ...]:
 
 Address = Annotated[str, Field(pattern=ADDRESS), AfterValidator(_check_port)]
 RemoteAddress = Annotated[str, Field(pattern=REMOTE_ADDRESS), AfterValidator(_check_port)]
-# The pages and services that settings can open to callers without a token.
+# The pages and services that can be made available without a token.
 Public = Literal["health", "reflection", "metrics", "live"]
 MarketIds = Annotated[
     tuple[Annotated[str, Field(pattern=MARKET)], ...], BeforeValidator(_split_markets), AfterValidator(_check_distinct)
@@ -572,12 +572,12 @@ class Settings(BaseSettings):
         return self._file
 
     def origin(self, name: str) -> str:
-        """Return where the value of a setting comes from: flag, environment NAME, file PATH or default."""
+        """Return the source of a setting's value: "flag", "environment NAME", "file PATH" or "default"."""
         return self._origins.get(name, "default")
 
     @property
     def only_market(self) -> str:
-        """Return the id of the market, for commands that work with one. Raises SettingsError unless there is one."""
+        """Return the market ID for a single-market command. Raises SettingsError unless exactly one is selected."""
         if len(self.market) > 1:
             raise SettingsError(
                 f"market ({self.origin('market')}): this command works with one market, not with "
@@ -589,18 +589,18 @@ class Settings(BaseSettings):
 
     @property
     def named_market(self) -> str:
-        """Return the market id to send with calls to a server, or an empty string if the setting is not set."""
+        """Return the market ID to send with requests to a server, or an empty string if it was not set explicitly."""
         return "" if self.origin("market") == "default" else self.only_market
 
     @property
     def target(self) -> str:
-        """Return the address at which commands on the server's machine call it."""
+        """Return the gRPC address that local commands use to reach the server."""
         host, _, port = self.grpc_address.rpartition(":")
         return f"localhost:{port}" if host in ALL_NETWORKS else self.grpc_address
 
     @property
     def is_exposed(self) -> bool:
-        """Return whether other machines reach the server, directly or through a proxy."""
+        """Return whether the server is reachable from other machines, directly or through a proxy."""
         addresses = [self.grpc_address, self.http_address]
         if self.public_url:
             addresses.append(f"{URL(self.public_url).host}:0")
@@ -608,7 +608,7 @@ class Settings(BaseSettings):
 
     @property
     def token_required(self) -> frozenset[str]:
-        """Return the names of the pages and services that could work without a token, but need one."""
+        """Return the names of the optionally public pages and services that currently require a token."""
         names: frozenset[str] = frozenset(get_args(Public))
         if self.without_token is not None:
             return names - set(self.without_token)
@@ -618,7 +618,7 @@ class Settings(BaseSettings):
 
     @property
     def own_metrics_address(self) -> str | None:
-        """Return the address of the port for metrics, or None if there is no such port."""
+        """Return the address of the dedicated metrics port, or None if there is none."""
         return self.metrics_address or (METRICS_ADDRESS if self.is_exposed else None)
 
     @property
@@ -628,7 +628,7 @@ class Settings(BaseSettings):
 
     @property
     def router_url(self) -> str:
-        """Return the URL of the router that the operator runs, or an empty string if there is none."""
+        """Return the external router's URL, or an empty string if there is none."""
         return self.roads if isinstance(self.roads, str) else self.router
 
     @field_serializer("market")
@@ -658,12 +658,12 @@ def resolve(flags: Mapping[str, Any], file: Path | None = None) -> Settings: ...
 @overload
 def resolve(flags: Mapping[str, Any], file: Path | None = None, *, kind: type[S]) -> S: ...
 def resolve(flags: Mapping[str, Any], file: Path | None = None, *, kind: type[Settings] = Settings) -> Settings:
-    """Return the settings from ``flags``, the environment, the file and the defaults, in this order of precedence.
+    """Load the settings from ``flags``, the environment, the file and the defaults, in that order of precedence.
 
     Args:
-        flags: The options of the command line, by setting. A value of None counts as not set.
-        file: A TOML file with settings.
-        kind: The class of the settings.
+        flags: The command-line options, keyed by setting name. A value of None means not set.
+        file: A TOML settings file.
+        kind: The settings class to instantiate.
 
     Raises:
         SettingsError: The file cannot be read, or a setting is invalid.
@@ -680,7 +680,7 @@ def resolve(flags: Mapping[str, Any], file: Path | None = None, *, kind: type[Se
     origins |= dict.fromkeys(flag_source(), "flag")
 
     try:
-        # Pydantic's stubs do not know this argument.
+        # This argument is missing from Pydantic's type stubs.
         arguments: Any = {"_build_sources": (sources, {})}
         settings = kind(**arguments)
     except ValidationError as error:
@@ -693,7 +693,7 @@ def resolve(flags: Mapping[str, Any], file: Path | None = None, *, kind: type[Se
 
 
 def _read_settings(file: Path, kind: type[Settings]) -> dict[str, Any]:
-    """Return the settings of a file, with relative paths resolved against the file's folder."""
+    """Read a settings file, resolving relative paths against the file's directory."""
     values = read_toml(file, "settings")
     for name, field in kind.model_fields.items():
         text = values.get(name)
@@ -708,7 +708,7 @@ def _read_settings(file: Path, kind: type[Settings]) -> dict[str, Any]:
 
 
 def _format_violation(violation: ErrorDetails, origins: Mapping[str, str]) -> str:
-    """Return an error message that names the setting, its origin and the valid values."""
+    """Format a validation error with the setting's name, its source and what is wrong with the value."""
     name = ".".join(map(str, violation["loc"][:1]))
     if violation["type"] == "extra_forbidden":
         return f"{name} ({origins[name]}): there is no such setting; gig config lists all settings"
@@ -718,17 +718,17 @@ def _format_violation(violation: ErrorDetails, origins: Mapping[str, str]) -> st
 
 
 def describe_violation(violation: ErrorDetails) -> str:
-    """Return what is wrong with a value, without the name of its setting."""
+    """Describe what is wrong with a value, without naming the setting."""
     if violation["type"] == "string_pattern_mismatch":
         return PATTERNS[violation["ctx"]["pattern"]]
     return re.sub(r"^(Input|String) should ", "must ", violation["msg"].removeprefix("Value error, "))
 
 
 def read_toml(file: Path, file_kind: str) -> dict[str, Any]:
-    """Parse a TOML file. ``file_kind``: what errors call the file, such as "settings". Raises SettingsError."""
+    """Parse a TOML file. ``file_kind``, such as "settings", describes it in error messages. Raises SettingsError."""
     try:
         return tomllib.loads(file.read_text("utf-8-sig"))
-    except (OSError, ValueError, RecursionError) as error:  # ValueError: no UTF-8, no TOML, a number too long to read
+    except (OSError, ValueError, RecursionError) as error:  # ValueError: invalid UTF-8 or TOML, or an overlong number
         raise SettingsError(f"cannot read the {file_kind} file {file}: {error}") from error
 
 
@@ -737,7 +737,7 @@ def _to_variable_name(name: str) -> str:
 
 
 def find_unknown_variables(environment: Mapping[str, str], kind: type[Settings] = Settings) -> Iterator[str]:
-    """Yield a warning for each GIG_ variable that is not a setting of ``kind``, and suggest a similar name."""
+    """Yield a warning for each GIG_ variable that is not a setting in ``kind``, suggesting a close match if any."""
     known_names = [*map(_to_variable_name, kind.model_fields), *OTHER_VARIABLES]
     for variable in sorted(environment):
         if variable.upper().startswith(PREFIX) and variable.upper() not in known_names:

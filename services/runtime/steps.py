@@ -9,13 +9,13 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-# The length of a pause, as a multiple of the step before it. Yielding just once would not do: a call needs many
-# iterations of the event loop, and would wait for another step in each of them.
+# The length of a pause, as a multiple of the preceding step's duration. Yielding just once is not enough: a request
+# needs many event loop iterations, and would have to wait for another step in each of them.
 PAUSE_PER_WORK = 1.5
 
 
 class Steps:
-    """Paces long work. ``cost_s`` is the CPU time of the finished steps, in seconds."""
+    """A pacer for long computations. ``cost_s`` is the total CPU time of the finished steps, in seconds."""
 
     def __init__(self, pause_per_work: float = PAUSE_PER_WORK) -> None:
         self.cost_s = 0.0
@@ -23,14 +23,14 @@ class Steps:
         self._began_s = thread_time()
 
     async def pause(self) -> None:
-        """End a step, and leave the event loop to others for longer than the step took."""
+        """End a step, and yield to the event loop for a time proportional to the step's duration."""
         took_s = thread_time() - self._began_s
         self.cost_s += took_s
         await asyncio.sleep(took_s * self._pause_per_work)
         self._began_s = thread_time()
 
     async def slices(self, items: Iterable[T], size: int) -> AsyncIterator[list[T]]:
-        """Yield a copy of the items in slices, and pause between them. An item may be outdated when its turn comes."""
+        """Yield a snapshot of the items in slices, pausing between them. Later slices may contain stale items."""
         pending = list(items)
         for start in range(0, len(pending), size):
             if start:

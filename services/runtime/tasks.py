@@ -16,21 +16,21 @@ from services.runtime.logs import redacted_traceback
 log = logging.getLogger(__name__)
 T = TypeVar("T")
 
-# Wall seconds until a task that still runs is cancelled again.
+# Wall-clock seconds to wait before cancelling a task again if it is still running.
 CANCEL_EVERY_S = 0.1
-# Wall seconds for which long work may block the event loop.
+# How long a long-running task may block the event loop before yielding, in wall-clock seconds.
 TURN_S = 0.005
 
 
 def start_task(work: Coroutine[Any, Any, None], running: set[asyncio.Task[None]]) -> None:
-    """Run the work as a task that stays in ``running`` until it ends."""
+    """Start ``work`` as a task, and keep it in ``running`` until it finishes."""
     task = asyncio.create_task(work)
     running.add(task)
     task.add_done_callback(running.discard)
 
 
 async def take_turns(items: AsyncIterator[T]) -> AsyncIterator[T]:
-    """Yield the items, and let other tasks run every TURN_S seconds."""
+    """Yield the items, letting other tasks run every TURN_S seconds."""
     pause_at_s = monotonic() + TURN_S
     async for item in items:
         yield item
@@ -40,9 +40,9 @@ async def take_turns(items: AsyncIterator[T]) -> AsyncIterator[T]:
 
 
 async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
-    """Cancel tasks, and return when all have ended. Their errors are dropped.
+    """Cancel the tasks and wait for them to finish, discarding their exceptions.
 
-    If the caller is cancelled meanwhile, raise CancelledError after the tasks have ended.
+    If the caller is cancelled while waiting, CancelledError is raised only after all the tasks have finished.
     """
     all_tasks = set(tasks)
     running = all_tasks
@@ -50,7 +50,7 @@ async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
     while running:
         for task in running:
             task.cancel()
-        # Python 3.11 ignores a cancellation that comes together with the result that asyncio.wait_for waits for.
+        # In Python 3.11, asyncio.wait_for swallows a cancellation that arrives at the same time as its result.
         try:
             _, running = await asyncio.wait(running, timeout=CANCEL_EVERY_S)
         except asyncio.CancelledError:
@@ -62,9 +62,9 @@ async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
 
 
 async def run_together(*coroutines: Coroutine[Any, Any, None]) -> None:
-    """Run coroutines until all have returned or one fails.
+    """Run coroutines concurrently until they all return or one fails.
 
-    A TaskGroup would cancel the others only once, and the NATS client can swallow that.
+    A TaskGroup would cancel the others only once, and the NATS client can swallow that cancellation.
     """
     tasks = [asyncio.create_task(coroutine) for coroutine in coroutines]
     try:
@@ -74,7 +74,7 @@ async def run_together(*coroutines: Coroutine[Any, Any, None]) -> None:
 
 
 async def run_unless_stopped(stop: asyncio.Event, work: Coroutine[None, None, None]) -> bool:
-    """Run ``work``, but cancel it once ``stop`` is set. Return whether it was done."""
+    """Run ``work``, cancelling it if ``stop`` is set. Return whether it ran to completion."""
     work_task = asyncio.create_task(work)
     stop_task = asyncio.create_task(stop.wait())
     try:
@@ -88,18 +88,18 @@ async def run_unless_stopped(stop: asyncio.Event, work: Coroutine[None, None, No
 
 
 async def wait_for(event: asyncio.Event, seconds: float | None) -> bool:
-    """Wait until the event is set, at most for some wall seconds. Return whether it is set."""
-    # Not asyncio.wait_for: in Python 3.11 it can ignore the cancellation of a caller who has given up.
+    """Wait up to ``seconds`` of wall-clock time for the event, and return whether it is set."""
+    # Avoid asyncio.wait_for, which can swallow the caller's cancellation in Python 3.11.
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await event.wait()
-    # The event may have been set together with the timeout.
+    # The event may have been set just as the timeout expired.
     return event.is_set()
 
 
 @asynccontextmanager
 async def time_limit(seconds: float | None, make_error: Callable[[], Exception]) -> AsyncIterator[asyncio.Timeout]:
-    """Cancel the block after some wall seconds, and raise ``make_error()``. The block's own TimeoutError propagates."""
+    """Raise ``make_error()`` if the block times out. A TimeoutError raised by the block itself propagates unchanged."""
     try:
         async with asyncio.timeout(seconds) as limit:
             yield limit
@@ -110,9 +110,9 @@ async def time_limit(seconds: float | None, make_error: Callable[[], Exception])
 
 
 def run_process(main: Coroutine[Any, Any, T]) -> T:
-    """Run the main coroutine of a process beside scheduled garbage collections, then end all tasks that are left.
+    """Run a process's main coroutine with scheduled garbage collection, then cancel any remaining tasks.
 
-    ``asyncio.run`` alone cancels them only once, and never returns if one of them loses that cancellation.
+    ``asyncio.run`` alone cancels them only once, and hangs if one of them swallows the cancellation.
     """
 
     async def run() -> T:
@@ -128,10 +128,10 @@ def run_process(main: Coroutine[Any, Any, T]) -> T:
 
 
 class PeriodicTask(ABC):
-    """A task of one market."""
+    """A recurring background task for one market."""
 
     def is_due(self) -> bool:
-        """Return whether there is something to do now. The timer asks often, so this must be quick."""
+        """Return whether there is work to do. This is polled frequently, so it must be fast."""
         return True
 
     @abstractmethod
@@ -142,7 +142,7 @@ class PeriodicTask(ABC):
 class TaskTimer:
     """Runs one kind of task for all markets, one at a time, so that their child processes never overlap.
 
-    ``every_s``: wall seconds between the end of the last task and the next check for due tasks.
+    ``every_s`` is the delay, in wall-clock seconds, between finishing the due tasks and checking again.
     """
 
     def __init__(self, every_s: float) -> None:
@@ -154,7 +154,7 @@ class TaskTimer:
         self._tasks.append(task)
 
     async def remove(self, task: PeriodicTask) -> None:
-        """Unschedule the task, and cancel its current run."""
+        """Unschedule the task, and cancel it if it is running."""
         if task in self._tasks:
             self._tasks.remove(task)
 
@@ -164,7 +164,7 @@ class TaskTimer:
                 await end_tasks([run])
 
     async def run(self) -> None:
-        """Run the tasks that are due, until cancelled."""
+        """Run tasks as they become due, until cancelled."""
         while True:
             await asyncio.sleep(self._every_s)
             for task in tuple(self._tasks):
@@ -181,5 +181,5 @@ class TaskTimer:
             self._current = None
 
         failure = None if run.cancelled() else run.exception()
-        if failure is not None:  # a failed run must not end the timer
+        if failure is not None:  # a failed run must not stop the timer
             log.error("%s failed and will run again later: %s", type(task).__name__, redacted_traceback(failure))

@@ -6,16 +6,16 @@ import math
 
 from throttled import MemoryStore, RateLimiterType, Throttled, per_sec
 
-# The largest number of token buckets. The least recently used ones are dropped first; they are full again by then.
+# The maximum number of token buckets. The least recently used are evicted first, by which time they have refilled.
 MAX_BUCKETS = 200_000
 
 
 def make_buckets(rate: int, burst_s: float) -> Throttled:
-    """Return token buckets. The generic cell rate algorithm (ITU-T I.371) stores one number for each bucket.
+    """Create token buckets using the generic cell rate algorithm (ITU-T I.371), which stores one number per bucket.
 
     Args:
         rate: Tokens per second.
-        burst_s: The size of a bucket, in seconds of the rate.
+        burst_s: The bucket capacity, in seconds' worth of tokens.
     """
     store = MemoryStore(options={"MAX_SIZE": MAX_BUCKETS})
     quota = per_sec(rate, burst=max(int(rate * burst_s), 1))
@@ -23,7 +23,7 @@ def make_buckets(rate: int, burst_s: float) -> Throttled:
 
 
 def take_tokens(buckets: Throttled, name: str, cost: int) -> float:
-    """Take ``cost`` tokens and return 0, or take none and return the seconds until the bucket has enough."""
+    """Take ``cost`` tokens and return 0. If there are too few, take none and return the seconds to wait."""
     outcome = buckets.limit(name, cost=cost)
     if not outcome.limited:
         return 0.0

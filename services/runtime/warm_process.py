@@ -15,31 +15,31 @@ from services.runtime.process_pool import ProcessPool
 
 T = TypeVar("T")
 
-# The niceness of these processes: calls and rounds take precedence when the cores are busy.
+# The nice value of background processes, so that RPCs and rounds take priority when the CPU is busy.
 NICENESS = 10
-# After each call, pause nine times as long as it took, so that many expensive requests do not slow down others.
+# After each call, pause for nine times its duration, so that a burst of expensive requests cannot slow down others.
 COOLDOWN_FACTOR = 9.0
-# The longest such pause, in wall seconds.
+# The maximum cooldown, in wall-clock seconds.
 MAX_COOLDOWN_S = 2.0
-# A warm process ends after this many idle wall seconds, to free its memory.
+# A warm process is stopped after this many wall-clock seconds of inactivity, to free its memory.
 IDLE_LIMIT_S = 60.0
-# It also ends after this many calls.
+# The process is also replaced after this many calls.
 MAX_CALLS = 100
-# The time limit in wall seconds for starting a process. It applies only if ``call_limit_s`` is set.
+# The process startup timeout, in wall-clock seconds. It applies only if ``call_limit_s`` is set.
 START_LIMIT_S = 60.0
 
 
 def background_process(*modules: str) -> ProcessPool:
-    """Return a pool of one process with low priority.
+    """Return a pool with a single low-priority process.
 
-    ``modules``: what it imports before it lowers its priority. Later imports take many times as long on a busy core,
-    which is too long for a caller who waits.
+    The process imports ``modules`` before lowering its priority. At low priority, imports on a busy core take many
+    times longer, which is too slow for a waiting caller.
     """
     return ProcessPool(1, _lower_priority, modules)
 
 
 def _lower_priority(*modules: str) -> None:
-    """Restrict this process to spare time on the last core, so that it does not slow down calls and rounds."""
+    """Pin this process to the last core and lower its priority, so that it does not slow down RPCs and rounds."""
     if hasattr(os, "sched_setaffinity"):  # Linux only
         os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
     for module in modules:
@@ -57,12 +57,12 @@ async def run_in_child(work: Callable[..., T], *arguments: object) -> T:
 
 
 def compute_cooldown_s(took_s: float) -> float:
-    """Return the cooldown after a call that took ``took_s``, both in wall seconds."""
+    """Return the cooldown after a call that took ``took_s``. Both values are in wall-clock seconds."""
     return min(COOLDOWN_FACTOR * took_s, MAX_COOLDOWN_S)
 
 
 class WarmProcess:
-    """A background process that stays alive between calls, because starting one takes longer than a short call."""
+    """A background process that is kept alive between calls, because startup takes longer than a short call."""
 
     def __init__(
         self, idle_limit_s: float = IDLE_LIMIT_S, max_calls: int = MAX_CALLS, call_limit_s: float | None = None
@@ -74,19 +74,19 @@ class WarmProcess:
         self._lock = asyncio.Lock()
         self._pool: ProcessPool | None = None
         self._calls = 0
-        # The monotonic time before which no call starts.
+        # The earliest time at which the next call may start, on the monotonic clock.
         self._cooldown_until_s = 0.0
         self._expiry: asyncio.TimerHandle | None = None
 
     async def run(self, work: Callable[..., T], *arguments: object) -> T:
-        """Run a function and return its result. One call runs at a time, with a cooldown before the next.
+        """Run a function and return its result. Calls run one at a time, with a cooldown between them.
 
-        Cancelling the call kills the process, and so does a timeout. The next call starts another process.
+        Cancellation or a timeout kills the process, and the next call starts a new one.
 
         Raises:
-            TimeoutError: The call took more than ``call_limit_s`` wall seconds. The start of the process has a limit of
-                its own.
-            BrokenExecutor: The process has died.
+            TimeoutError: The call took more than ``call_limit_s`` wall-clock seconds. Process startup has a separate
+                timeout.
+            BrokenExecutor: The process died.
         """
         async with self._lock:
             await asyncio.sleep(self._cooldown_until_s - monotonic())
@@ -95,7 +95,7 @@ class WarmProcess:
             began_s = monotonic()
             try:
                 if self._calls == 1 and self._call_limit_s is not None:
-                    # Wait with a no-op call for the imports of the new process, which take long on a busy machine.
+                    # Use a no-op call to wait for the new process's imports, which are slow on a busy machine.
                     async with asyncio.timeout(START_LIMIT_S):
                         await asyncio.wrap_future(pool.submit(callable, work))
                 async with asyncio.timeout(self._call_limit_s):

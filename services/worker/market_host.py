@@ -67,12 +67,12 @@ log = logging.getLogger(__name__)
 
 
 class DatabaseLinks:
-    """The database state that all markets of a process share.
+    """The database state shared by all markets in a process.
 
     Attributes:
-        leases: The locks of the markets.
-        following: Copies of the markets that other processes serve.
-        ends: How far each market's log was written, by id.
+        leases: The market locks.
+        following: Standby copies of the markets that other processes are serving.
+        ends: The last known end of each market's log, by market ID.
     """
 
     def __init__(self, pool: asyncpg.Pool) -> None:
@@ -81,7 +81,7 @@ class DatabaseLinks:
         self.ends = defaultdict[str, KnownEnd](KnownEnd)
 
 
-# Wall seconds that a stop waits for the projections. The next start writes the missing rows.
+# How long shutdown waits for the projections, in wall seconds. Any missing rows are written at the next startup.
 TABLES_LIMIT_S = 10.0
 
 
@@ -90,13 +90,13 @@ class MarketConfig:
     """The configuration of a market.
 
     Attributes:
-        market_id: The id of the market.
-        policy: Its first policy. Applies only if the log is empty.
-        zones_geojson: Its first zones. Apply only if the log is empty.
-        table: The travel times on its roads, if it has any.
-        router: The router that measures its trips, if it has one.
-        addresses: The file for the index of addresses.
-        geocoder: The external geocoder to use instead of the index, if any.
+        market_id: The market's ID.
+        policy: The initial policy, used only if the log is empty.
+        zones_geojson: The initial zones, used only if the log is empty.
+        table: The road travel-time table, if any.
+        router: The router used to measure trips, if any.
+        addresses: The file from which the address index is built.
+        geocoder: An external geocoder to use instead of the address index, if any.
     """
 
     market_id: str
@@ -109,10 +109,10 @@ class MarketConfig:
 
 
 class MarketHost:
-    """Connects the components that serve a market. Create it in a running event loop.
+    """Wires together the components that serve a market. It must be created inside a running event loop.
 
-    Each load from the log replaces ``memory``. The other components stay. Only code that starts and supervises a market
-    needs the host: RPC handlers use ``runtime``.
+    Each reload replaces ``memory`` but keeps the other components. Only code that starts or supervises a market needs
+    the host; RPC handlers use ``runtime``.
     """
 
     def __init__(
@@ -238,43 +238,43 @@ class MarketHost:
     # --- start and stop
 
     async def follow(self) -> None:
-        """Load the market while another process serves it, and keep up with its log until ``start`` or ``abandon``.
+        """Load a market that another process is serving, and tail its log until ``start`` or ``abandon`` is called.
 
-        Return once the log is loaded. If it cannot be loaded, log the error, and try again later.
+        Returns once the log is loaded. If loading fails, the error is logged and the load is retried later.
         """
         if self._standby is None:
             self._standby = Standby(self.loader)
             await self._links.following.add(self._standby)
 
     def check_followed(self) -> None:
-        """Raise the error that has kept this process from loading the followed market."""
+        """Raise the error that prevented the followed market from loading, if any."""
         if self._standby is not None and self._standby.failure is not None:
             raise self._standby.failure
 
     async def stand_by(self) -> None:
-        """Follow the market until no other process serves it, and lock it. ``start`` then serves it at once.
+        """Follow the market until its lock is free, then acquire the lock so that ``start`` can serve it immediately.
 
-        After a cancellation, this process still follows the market.
+        If this is cancelled, the process continues to follow the market.
         """
         await self.follow()
         await self.database.lock.acquire(wait_s=math.inf)
 
     async def start(self, *, take_over: bool = False, only_epoch: int | None = None, wait_s: float = WAIT_S) -> None:
-        """Load the market, or open a new one, and accept commands. A followed market loads only its newest events.
+        """Load or create the market and start accepting commands. A followed market only loads its newest events.
 
         Args:
-            take_over: Whether to stop another process that serves the market.
+            take_over: Whether to take the market over from another process that is serving it.
             only_epoch: Take over only if the log still has this epoch.
-            wait_s: The seconds to wait for the other process. Can be infinite.
+            wait_s: How long to wait for the other process, in seconds. May be infinite.
 
         Raises:
-            MarketHeld: Another process still serves the market after ``wait_s``.
+            MarketHeld: Another process is still serving the market after ``wait_s``.
         """
         await self.database.lock.acquire(take_over=take_over, only_epoch=only_epoch, wait_s=wait_s)
         try:
             await self.database.lock.wait_for_writers()
             await self._load(await self._end_following())
-        except BaseException:  # also if the start is cancelled
+        except BaseException:  # including cancellation
             await self.database.lock.release()
             raise
 
@@ -291,7 +291,7 @@ class MarketHost:
         self._readiness.open()
 
     async def stop(self) -> None:
-        """Refuse further commands, make all events durable, and save a snapshot."""
+        """Reject further commands, wait until all events are durable, and save a snapshot."""
         self._readiness.drain()
         self.watches.end()
         self.sessions.end_streams()
@@ -303,15 +303,15 @@ class MarketHost:
             await self.save_snapshot()
         except (DispatchError, *DATABASE_ERRORS) as error:
             log.warning("Final snapshot failed; the log is intact: %s", redact_error(error))
-        except Exception as error:  # the stop must go on and release the lock
+        except Exception as error:  # shutdown must continue and release the lock
             log.error("Final snapshot failed; the log is intact: %s", redacted_traceback(error))
 
         await self.abandon()
 
     async def hand_over(self) -> None:
-        """Let another process serve the market: refuse calls, make all events durable, and release the lock.
+        """Hand the market over to another process: reject requests, flush the log, and release the lock.
 
-        The other process writes the rows that the projections lack.
+        The other process writes any rows that are missing from the projections.
         """
         self._readiness.move()
         self.watches.end()
@@ -319,15 +319,15 @@ class MarketHost:
 
         try:
             await self.memory.writer.wait_until_durable(self.market.sequence)
-        except DispatchError as error:  # the calls that wait for these events get the same error
+        except DispatchError as error:  # requests waiting for these events receive the same error
             log.warning("the last events could not be written before the market moved: %s", error.reason)
 
         await self.abandon()
 
     def give_up(self) -> None:
-        """Stop serving at once, including reads and calls in progress. Call ``abandon`` afterwards.
+        """Stop serving immediately, including reads and in-flight requests. Call ``abandon`` afterwards.
 
-        This does not wait for the database, which may be the cause of the failure. It releases the lock in the
+        This does not wait for the database, which may be the cause of the failure. The lock is released in the
         background.
         """
         self._readiness.move()
@@ -340,30 +340,30 @@ class MarketHost:
         self.sessions.end_streams()
 
     async def abandon(self) -> None:
-        """Stop without a snapshot, so that the next start replays more of the log."""
+        """Stop without saving a snapshot. The next startup will have more of the log to replay."""
         await end_tasks(self._tasks)
         self._stall_timer.reset()
         await self.webhooks.stop()
         await self.memory.projector.close()
         await self.pushes.close()
         await self.database.lock.release()
-        await self._end_following()  # last, because it waits for a load in progress
+        await self._end_following()  # last, because it waits for any load in progress
 
     async def save_snapshot(self) -> None:
-        """Save a snapshot of the present state. All events must be durable."""
+        """Save a snapshot of the current state. All events must be durable."""
         await self.loader.save_snapshot(self.market, self.measures)
 
     def continue_with(self, copy: MarketCopy) -> None:
-        """Swap the market's state and measures for a copy that has caught up. All events must be durable.
+        """Replace the market's state and measures with an up-to-date copy. All events must be durable.
 
-        Streams, watches and a round in progress go on.
+        Streams, watches and any round in progress are not interrupted.
         """
         self.market.continue_as(copy.market)
         self.memory = replace(self.memory, measures=copy.measures, previews={})
         self.readings.forget()
 
     async def _end_following(self) -> MarketCopy | None:
-        """Return the copy of a followed market."""
+        """Stop following the market and return the standby copy, if any."""
         standby = self._standby
         if standby is None:
             return None
@@ -381,7 +381,7 @@ class MarketHost:
         self.pushes.delete_ended()
         self.last_round.time_us = self.clock.now()
 
-        if self.database.store.known.lost:  # open streams have shown events that no longer exist
+        if self.database.store.known.lost:  # open streams have delivered events that no longer exist
             self.watches.end()
             self.sessions.forget()
         self.sessions.resume(loaded.recent, loaded.market.sequence)
@@ -420,7 +420,7 @@ class MarketHost:
         self.runtime.apply_and_append(events)
 
     def _resume(self) -> None:
-        """Record that the market is served again, and what its log has lost. Open a market that has no events."""
+        """Record that the market has resumed and whether any events were lost, or open it if its log is empty."""
         known_end = self.database.store.known
         lost_events = known_end.lost
         known_end.lost = 0
@@ -466,5 +466,5 @@ class MarketHost:
 
     @property
     def accepting(self) -> bool:
-        """Return whether commands are accepted now."""
+        """Return whether the market is currently accepting commands."""
         return self._readiness.accepting

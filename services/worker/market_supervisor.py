@@ -86,30 +86,30 @@ _SERVICES = (
     PageService,
     WebhookService,
 )
-# The service class of each method that has a handler of its own. The handler has the name of the method.
+# Maps each method with a dedicated handler to its service class. The handler is named after the method.
 _WITH_FUNCTION: Mapping[str, type[Any]] = {
     get_method_path(method): service
     for service in _SERVICES
     for method in SERVICES[service.__name__].methods
     if hasattr(service, to_python_name(method))
 }
-# The methods that the generic handler ``write`` serves.
+# The methods served by the generic ``write`` handler.
 _ORDINARY_METHODS = {path for path, method in METHODS.items() if path not in _WITH_FUNCTION and is_ordinary(method)}
-# The lists that clients can read page by page.
+# The paginated list methods that clients can call.
 _PAGED_METHODS = {
     path
     for path, method in METHOD_TABLE.items()
     if Role.CLIENT in method.access.roles and method.serving.bulkhead == "reads"
     if "page_token" in method.descriptor.input_type.fields_by_name
 }
-# Connection serves the method Connect, a courier's stream.
+# Connect, the courier's stream, is handled by Connection instead.
 require_exhaustive(
     {*_WITH_FUNCTION, *_ORDINARY_METHODS}, METHODS, "rules and functions of methods", without={"CourierService/Connect"}
 )
 
 
 class MarketWorker:
-    """Carries out the calls that the edge passes on."""
+    """Handles the RPCs that the edge forwards."""
 
     def __init__(
         self,
@@ -158,7 +158,7 @@ class MarketWorker:
         }
 
     async def respond(self, call: Call[Any]) -> bytes:
-        """Carry out a call with one response."""
+        """Handle a unary RPC and return the serialised response."""
         if call.method in self._edge_methods:
             return (await self._edge_methods[call.method](call)).SerializeToString()
 
@@ -176,12 +176,12 @@ class MarketWorker:
         return await self._finish_response(call, await method(call))
 
     def _record_contact(self, caller: Caller) -> None:
-        """Count any request from a courier's app as contact. ReportLocations decides whether a tracker's counts."""
+        """Count any request from a courier's app as contact. For GPS trackers, ReportLocations decides instead."""
         if caller.role == Role.COURIER and not queries.is_tracker(self._runtime.market, caller.device_id):
             self._runtime.positions.record_contact(caller.person_id)
 
     async def _list_page(self, call: Call[Any]) -> Any:
-        """Return a page of a list. Its tokens are encrypted, because clients must not learn the sequences in them."""
+        """Return one page of a list. Page tokens are encrypted to hide their sequence numbers from clients."""
         key = self._runtime.derive_key("page token", call.method)
         call.request.page_token = decrypt_token(call.request.page_token, key)
         response = await self._methods[call.method](call)
@@ -189,7 +189,7 @@ class MarketWorker:
         return response
 
     async def stream(self, call: Call[Any]) -> AsyncGenerator[bytes, None]:
-        """Carry out a call with a stream of responses."""
+        """Handle a server-streaming RPC, yielding the serialised responses."""
         self._runtime.check_not_stopping()
         payload = None
         async with aclosing(self._methods[call.method](call)) as responses:
@@ -201,18 +201,18 @@ class MarketWorker:
 
                 previous = payload
                 payload = await self._finish_response(call, response)
-                # Sending an unchanged job again would reveal that an event has happened which the caller must not see.
+                # Resending an unchanged job would reveal the existence of an event that the caller must not see.
                 if payload != previous or call.method != "JobService/WatchJob":
                     yield payload
 
     def connect(self, call: Call[courier_pb.Hello], outbox: Outbox) -> Connection:
-        """Open a courier's stream. It takes over from an earlier connection of the same courier."""
+        """Open a courier's stream, replacing any earlier connection from the same courier."""
         self._runtime.check_not_stopping()
         self._tour_limit.charge(self._runtime.market, call)
         return Connection(self._runtime, self._host.sessions, call, outbox)
 
     async def _finish_response(self, call: Call[Any], response: Message) -> bytes:
-        """Return the response as bytes, once the log records the access to personal data."""
+        """Log any access to personal data, then finalise and serialise the response."""
         await record_accesses(self._runtime, call, response)
         finish(response, Recipient(call.caller.role, call.caller.person_id, self._runtime.market))
         return response.SerializeToString()
@@ -223,17 +223,17 @@ class MarketWorker:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SharedParts:
-    """The resources that the markets of a process share: connections, child processes and metrics.
+    """The resources shared by all markets in a process: connections, child processes and metrics.
 
     Attributes:
-        dsn: The URL of the database, for child processes.
-        rerun_process: Computes rounds again to explain them.
-        past_process: Computes markets at earlier moments.
+        dsn: The database URL, for child processes.
+        rerun_process: Reruns past rounds to explain them.
+        past_process: Reconstructs a market's state at an earlier time.
         seal_process: Hashes the markets' logs.
-        snapshots: The timer of the tasks that save snapshots.
-        retention: The timer of the retention tasks.
-        audits: The timer of the tasks that read audit results.
-        address_queries: Limits the queries of address searches.
+        snapshots: The timer for the snapshot tasks.
+        retention: The timer for the retention tasks.
+        audits: The timer for the tasks that read audit results.
+        address_queries: Limits the number of concurrent address search queries.
     """
 
     settings: Settings
@@ -257,9 +257,9 @@ class SharedParts:
 
 
 def _open_address_source(config: MarketConfig, shared: SharedParts) -> AddressSource | None:
-    """Return the market's geocoder, or else the index of its road network, or None."""
+    """Return the market's geocoder, falling back to its address index, or None if it has neither."""
     if config.geocoder:
-        from services.backoffice.addresses.geocoders import Geocoder  # geopy takes long to import
+        from services.backoffice.addresses.geocoders import Geocoder  # geopy is slow to import
 
         return Geocoder(config.geocoder)
 
@@ -273,8 +273,8 @@ class MarketSupervisor:
 
     Attributes:
         host: The components that serve the market.
-        dispatch: The loops of rounds, ticks and watches.
-        calls: Carries out the calls that the edge passes on.
+        dispatch: The round, tick and watch loops.
+        calls: Handles the RPCs that the edge forwards.
     """
 
     def __init__(self, config: MarketConfig, shared: SharedParts) -> None:
@@ -339,13 +339,13 @@ class MarketSupervisor:
     async def start_after_others(
         self, given_up: Awaitable[int] | None = None, on_ready: Callable[[], None] = lambda: None
     ) -> None:
-        """Follow the market until no other process serves it, then serve it.
+        """Follow the market until no other process is serving it, then start serving it.
 
-        If the market cannot be loaded, raise the error and leave the lock to other processes.
+        If the market cannot be loaded, raise the error without taking the lock, so that another process can take it.
 
         Args:
-            given_up: Returns the epoch of a process that no longer serves the market, but may be unable to release it.
-            on_ready: Called once this process can take over at once.
+            given_up: Resolves to the epoch of a process that has stopped serving but may be unable to release the lock.
+            on_ready: Called once this process is ready to take over immediately.
         """
         await self.dispatch.warm_up()
         await self.wait_for_router()
@@ -364,7 +364,7 @@ class MarketSupervisor:
                     task.cancel()
                     await asyncio.wait([task])
 
-        # A clock that runs faster than the wall clock would otherwise be far ahead of the market by now.
+        # Restart the clock, because an accelerated clock would otherwise be far ahead of the market by now.
         self.host.clock.begin()
         if epoch is None or epoch.cancelled():
             await waiting
@@ -373,24 +373,24 @@ class MarketSupervisor:
             await self.start(take_over=True, only_epoch=epoch.result())
 
     async def wait_for_router(self) -> None:
-        """Give a router that is starting some seconds, so that it measures the first trips."""
+        """Wait a few seconds for the router to start up, so that the first trips are measured with it."""
         if self._router is not None:
             await self._router.wait_until_checked()
 
     async def start(self, *, take_over: bool = False, only_epoch: int | None = None) -> None:
-        """Load the market and serve it.
+        """Load the market and start serving it.
 
         Args:
-            take_over: Whether to stop another process that serves the market.
+            take_over: Whether to take the market over from another process that is serving it.
             only_epoch: Take over only if the log still has this epoch.
 
         Raises:
-            MarketHeld: Another process serves the market, and ``take_over`` is not set.
+            MarketHeld: Another process is serving the market, and ``take_over`` is not set.
         """
         try:
             starting = self.host.start(take_over=take_over, only_epoch=only_epoch)
             await asyncio.gather(starting, self.dispatch.start(), self.host.audit.work())
-        except BaseException:  # also if the start is cancelled
+        except BaseException:  # including cancellation
             await self.dispatch.drain()
             raise
 
@@ -406,25 +406,25 @@ class MarketSupervisor:
         await self.host.stop()
 
     async def hand_over(self, leave: Callable[[], Awaitable[None]]) -> None:
-        """Finish the current round, and let another process serve the market.
+        """Finish the current round, then hand the market over to another process.
 
-        No snapshot is saved: a standby process needs none, and saving many would take longer than process supervisors
-        wait.
+        No snapshot is saved, because a standby process does not need one, and saving one per market could exceed the
+        process supervisor's shutdown timeout.
 
         Args:
-            leave: Called after the round, to stop further calls from arriving. Until then, all calls are served.
+            leave: Called after the round to stop further requests from arriving. All requests are served until then.
         """
         await self._stop_tasks()
         await leave()
         await self.host.hand_over()
 
     async def give_up(self) -> None:
-        """Stop serving at once, because another process may serve the market. Then stop the tasks."""
+        """Stop serving immediately, because another process may have taken over the market, then stop the tasks."""
         self.host.give_up()
         await self.abandon()
 
     async def abandon(self) -> None:
-        """Stop a market that this process can no longer serve, without a snapshot."""
+        """Stop a market that this process can no longer serve, without saving a snapshot."""
         await self._stop_tasks()
         await self.host.abandon()
 

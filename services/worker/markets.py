@@ -55,30 +55,30 @@ log = logging.getLogger(__name__)
 # --- Serving
 
 
-# Markets that load their logs at the same time.
+# The maximum number of markets that load their logs concurrently.
 MAX_CONCURRENT_LOADS = 8
-# Wall seconds between two checks for clock skew.
+# The interval between clock skew checks, in wall seconds.
 SKEW_CHECK_S = 5.0
 
 
 class Markets:
-    """Serves any number of markets. Create it in a running event loop.
+    """Serves any number of markets. It must be created inside a running event loop.
 
-    A market that cannot be loaded, or is lost later, is removed. The others continue.
+    A market that fails to load, or is lost later, is removed without affecting the others.
 
     Args:
-        settings: The settings of the process.
-        configs: The markets that ``start`` loads. Others can join and leave later.
-        pool: The database connections that all markets share.
-        dsn: The URL of the database, for child processes.
-        registry: Receives the metrics.
-        may_be_empty: Whether the process goes on when no market is left.
-        backups: How the backups of the process go, if it makes any.
+        settings: The process settings.
+        configs: The markets that ``start`` loads. Markets can also be added and removed later.
+        pool: The database connection pool, shared by all markets.
+        dsn: The database URL, for child processes.
+        registry: The metrics registry.
+        may_be_empty: Whether the process keeps running when no markets are left.
+        backups: The status of this process's backups, if it takes any.
         disks: The disks that the process writes to.
 
     Attributes:
-        supervisors: The markets that are served now, by id.
-        supervision: When no market is left, its future ``lost`` gets the last one's error, unless ``may_be_empty``.
+        supervisors: The markets currently being served, by ID.
+        supervision: Unless ``may_be_empty`` is set, losing the last market sets its error on the ``lost`` future.
     """
 
     def __init__(
@@ -101,7 +101,7 @@ class Markets:
         self._zone_reader = ZoneReader()
         self._order_reader = OrderReader()
         self._past_process = WarmProcess(call_limit_s=PAST_LIMIT_S)
-        # Pages ask several times a second, and a new process must first read one event for every person on the log.
+        # Kept alive for longer: pages call it several times per second, and a new process reads one event per person.
         self._seal_process = WarmProcess(idle_limit_s=900.0, max_calls=100_000)
 
         snapshots = TaskTimer(snapshot_tasks.CHECK_EVERY_S)
@@ -143,21 +143,21 @@ class Markets:
 
     @property
     def database_silent_s(self) -> float:
-        """Return the wall seconds since PostgreSQL has last confirmed the locks of the markets. 0 without markets."""
+        """Return the wall seconds since PostgreSQL last confirmed the market locks, or 0 if there are no markets."""
         if not self._supervisors:
             return 0.0
         return monotonic() - self._shared.links.leases.session.confirmed_s
 
     def known_end(self, market_id: str) -> KnownEnd:
-        """Return how far a market's log was written, as far as this process knows."""
+        """Return the last known end of a market's log."""
         return self._shared.links.ends[market_id]
 
     async def can_write(self, market_id: str) -> bool:
-        """Return whether this process could write a market's log now, by a test that changes nothing."""
+        """Return whether this process could currently write to a market's log. The check has no side effects."""
         return await can_write(self._shared.pool, market_id)
 
     def standby_lags(self) -> dict[str, float]:
-        """Return, for each followed market, the number of events that this process lags behind."""
+        """Return the standby lag of each followed market, as a number of events."""
         return self._shared.links.following.lags()
 
     async def _refresh_readings(self) -> None:
@@ -168,10 +168,10 @@ class Markets:
         return {market_id: supervisor.host.readings.latest() for market_id, supervisor in self._supervisors.items()}
 
     async def start(self, *, take_over: bool = False) -> None:
-        """Load the markets and serve them. If none can be loaded, raise the error of the first one.
+        """Load the markets and start serving them. If all of them fail to load, raise the first error.
 
         Args:
-            take_over: Whether to stop other processes that serve the markets. Otherwise, their markets are not loaded.
+            take_over: Whether to take over markets that other processes are serving. Otherwise, those are not loaded.
         """
         loading = (self._load(config, take_over=take_over) for config in self._configs)
         results = await asyncio.gather(*loading, return_exceptions=True)
@@ -191,14 +191,14 @@ class Markets:
         given_up: Awaitable[int] | None = None,
         on_ready: Callable[[], None] = lambda: None,
     ) -> MarketSupervisor:
-        """Follow a market until no other process serves it, then serve it. Cancel the call to leave it to others.
+        """Follow a market until no other process is serving it, then serve it. Cancel this call to stop standing by.
 
-        The arguments are those of MarketSupervisor.start_after_others.
+        See MarketSupervisor.start_after_others for the arguments.
         """
         supervisor = MarketSupervisor(config, self._shared)
         try:
             await supervisor.start_after_others(given_up, on_ready)
-        except BaseException:  # also if the call is cancelled
+        except BaseException:  # including cancellation
             await supervisor.host.abandon()
             self._forget(supervisor)
             raise
@@ -207,9 +207,9 @@ class Markets:
         return supervisor
 
     async def hand_over(self, market_id: str, leave: Callable[[], Awaitable[None]]) -> None:
-        """Let another process that stands by serve a market. Calls are refused only for a moment, at the end.
+        """Hand a market over to a standby process. Requests are rejected only briefly, at the end.
 
-        ``leave``: called before calls are refused, to stop further calls from arriving.
+        ``leave`` is called just before that point, to stop further requests from arriving.
         """
         supervisor = self._supervisors.pop(market_id)
         try:
@@ -218,9 +218,9 @@ class Markets:
             self._forget(supervisor)
 
     async def give_up(self, market_id: str) -> None:
-        """Stop serving a market at once, because another process may serve it."""
+        """Stop serving a market immediately, because another process may have taken it over."""
         supervisor = self._supervisors.pop(market_id)
-        await self._shared.pool.expire_connections()  # they may be dead
+        await self._shared.pool.expire_connections()  # the connections may be dead
         try:
             await supervisor.give_up()
         finally:
@@ -231,13 +231,13 @@ class Markets:
         await asyncio.gather(*(supervisor.stop() for supervisor in self._supervisors.values()))
 
     def cancel(self) -> None:
-        """Cancel everything that still runs. Call it before what the markets use is closed."""
+        """Cancel all running tasks. Call this before closing the resources that the markets use."""
         self.supervision.cancel()
         for supervisor in self._supervisors.values():
             supervisor.host.supervision.cancel()
 
     def close(self) -> None:
-        """End the child processes, once no call is in progress."""
+        """Shut down the child processes. Call this only when no requests are in flight."""
         self._solver.close()
         self._rerun_process.close()
         self._past_process.close()
@@ -251,7 +251,7 @@ class Markets:
             try:
                 await supervisor.wait_for_router()
                 await supervisor.start(take_over=take_over)
-            except BaseException:  # also if the start is cancelled
+            except BaseException:  # including cancellation
                 self._forget(supervisor)
                 raise
             return supervisor
@@ -263,7 +263,7 @@ class Markets:
         supervisor.host.supervision.lost.add_done_callback(partial(self._on_market_lost, supervisor))
 
     async def _watch_clocks(self) -> None:
-        """Log the skew that arises when the system clock is set, until cancelled."""
+        """Periodically log any skew caused by changes to the system clock, until cancelled."""
         while True:
             await asyncio.sleep(SKEW_CHECK_S)
             for market_id, supervisor in self._supervisors.items():
@@ -273,7 +273,7 @@ class Markets:
         return (ScrapedMarket(supervisor.host, supervisor.dispatch) for supervisor in self._supervisors.values())
 
     def _on_market_lost(self, supervisor: MarketSupervisor, lost: asyncio.Future[None]) -> None:
-        """Continue with the other markets, or report the loss of the last one."""
+        """Remove a lost market and keep serving the others, or propagate the error if it was the last one."""
         market_id = supervisor.host.market_id
         failure = lost.exception()
         if failure is None or self._supervisors.get(market_id) is not supervisor:
@@ -291,7 +291,7 @@ class Markets:
     async def _abandon(self, supervisor: MarketSupervisor) -> None:
         try:
             await supervisor.abandon()
-        except Exception as error:  # the other markets go on
+        except Exception as error:  # the other markets must keep running
             log.error("market %r did not stop in order: %s", supervisor.host.market_id, redacted_traceback(error))
         self._forget(supervisor)
 
@@ -304,12 +304,12 @@ class Markets:
 
 
 def load_market_configs(settings_of_markets: Iterable[Settings]) -> list[MarketConfig]:
-    """Return the configuration of each market. Markets with the same files share their content in memory.
+    """Load each market's configuration. Zone and road files used by several markets are loaded only once.
 
     Raises:
-        SettingsError: A setting or its file is invalid. With several markets, the error names the market, and also
-            replaces PolicyError.
-        PolicyError: The policy of the only market is invalid.
+        SettingsError: A setting or a file that it refers to is invalid. With several markets, the message includes the
+            market ID, and policy errors are also raised as SettingsError.
+        PolicyError: There is only one market, and its policy is invalid.
     """
     by_market = list(settings_of_markets)
     read_table = cache(open_roads)
@@ -327,7 +327,7 @@ def load_market_configs(settings_of_markets: Iterable[Settings]) -> list[MarketC
 
 
 def _read_zones(path: Path | None) -> str:
-    """Return the GeoJSON document in a file, repaired if necessary; empty without a file. Raises SettingsError."""
+    """Read and, if necessary, repair a GeoJSON file. Return "" if ``path`` is None; raise SettingsError if invalid."""
     if path is None:
         return ""
 
@@ -346,9 +346,9 @@ def load_market_config(
     read_table: Callable[[Path], RoadTimes] = open_roads,
     read_zones: Callable[[Path | None], str] = _read_zones,
 ) -> MarketConfig:
-    """Read the policy, zones and roads that the settings of one market name.
+    """Load the policy, zones and roads specified in one market's settings.
 
-    Raises SettingsError and PolicyError.
+    Raises SettingsError or PolicyError if any of them is invalid.
     """
     zones = read_zones(settings.zones)
     market_policy = policy.check_servable(policy.load(settings.policy), settings.policy, settings.matchers)
@@ -369,7 +369,7 @@ def load_market_config(
 
 
 def _choose_router(settings: Settings, table: RoadTimes | None) -> RouterConfig | None:
-    """Return the router of a market: the one that a URL names, or else our own for its prepared network."""
+    """Return a market's router config: the external URL if set, or a managed router for its prepared road network."""
     if settings.router_url:
         return RouterConfig(settings.router_url, profiles=() if table is None else table.profiles)
     if table is None or settings.roads_path is None:
@@ -379,12 +379,12 @@ def _choose_router(settings: Settings, table: RoadTimes | None) -> RouterConfig 
 
 # --- Directory entries
 
-# Wall seconds between two checks for markets with new zones.
+# The interval between checks for zone changes, in wall seconds.
 CHECK_EVERY_S = 1.0
 
 
 def build_directory_entry(host: MarketHost, worker_id: str = "") -> MarketEntry:
-    """Return the entry of a market that this process serves. ``worker_id``: the name of the process in the cluster."""
+    """Build the directory entry for a hosted market. ``worker_id`` identifies this process in the cluster."""
     areas = [zone.polygon for zone in queries.zones(host.market).zones if zone.rule is Rule.SERVICE_AREA]
     return MarketEntry(host.market_id, worker_id, host.database.store.epoch, _to_geojson(areas))
 
@@ -392,7 +392,7 @@ def build_directory_entry(host: MarketHost, worker_id: str = "") -> MarketEntry:
 async def announce_new_zones(
     supervisors: Mapping[str, MarketSupervisor], directory: Directory, worker_id: str = ""
 ) -> None:
-    """Update the entries of markets whose zones have changed, until cancelled."""
+    """Update each market's directory entry whenever its zones change, until cancelled."""
     announced_zones: dict[str, ZoneSet] = {}
     while True:
         for market_id, supervisor in tuple(supervisors.items()):
@@ -404,7 +404,7 @@ async def announce_new_zones(
 
 
 def _to_geojson(areas: list[Any]) -> str:
-    """Return the union of the polygons as a GeoJSON geometry; empty without polygons."""
+    """Return the union of the polygons as a GeoJSON geometry, or an empty string if there are none."""
     if not areas:
         return ""
     return json.dumps(json.loads(shapely.to_geojson(shapely.union_all(areas))), separators=(",", ":"))

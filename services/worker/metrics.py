@@ -34,13 +34,13 @@ class ScrapedMarket:
     dispatch: Dispatch
 
 
-# Returns a metric's values, keyed by label value. A metric without a label of its own has the key "".
+# Returns a metric's values, keyed by label value. A metric with no label other than `market` uses the key "".
 Read = Callable[[ScrapedMarket], Mapping[str, float]]
 
 
 @dataclass(frozen=True, slots=True)
 class _Family:
-    """A metric of each market. ``label``: its label besides market, or empty."""
+    """A per-market metric. ``label`` is the name of its additional label besides ``market``, if any."""
 
     kind: type[GaugeMetricFamily | CounterMetricFamily]
     name: str
@@ -49,7 +49,7 @@ class _Family:
     label: str = ""
 
     def collect(self, markets: Iterable[ScrapedMarket]) -> Metric:
-        """Return the metric with the samples of all markets."""
+        """Return the metric family, with samples for all markets."""
         labels = ["market", self.label] if self.label else ["market"]
         family = self.kind(self.name, self.help, labels=labels)
         for market in markets:
@@ -61,9 +61,9 @@ class _Family:
 
 
 class ServiceCollector(Collector):
-    """Metrics of each market's intake, streams, log, projections and solver, and of the database connections.
+    """Collects metrics on each market's intake, streams, log, projections and solver, and on the connection pool.
 
-    ``markets``: returns the markets that this process serves now.
+    ``markets`` returns the markets that this process is currently serving.
     """
 
     def __init__(self, markets: Callable[[], Iterable[ScrapedMarket]], pool: asyncpg.Pool) -> None:
@@ -72,7 +72,7 @@ class ServiceCollector(Collector):
 
     def collect(self) -> Iterator[Metric]:
         for family in FAMILIES:
-            yield family.collect(self._markets())  # a market can leave between two metrics
+            yield family.collect(self._markets())  # a market may be removed partway through a scrape
         yield from _collect_audits(self._markets())
 
         size = self._pool.get_size()
@@ -153,7 +153,7 @@ def _read_prices(market: ScrapedMarket) -> Mapping[str, float]:
 
 
 def _single_value(read: Callable[[MarketHost], float]) -> Read:
-    """Return the function for a metric with one value for each market."""
+    """Wrap ``read`` as the reader for a metric with a single value per market."""
     return lambda market: {"": read(market.host)}
 
 

@@ -123,7 +123,7 @@ OFFERS = Table(
     ),
 )
 
-# The answers to offers. They are written as columns of OFFERS, not as a table of their own.
+# Answers to offers. These are merged into OFFERS rather than written as a separate table.
 ANSWERS = Table(
     "answers",
     "The answer to an offer.",
@@ -228,7 +228,7 @@ LEDGER_ENTRIES = Table(
 
 _rating = partial(field_column, rating_pb.Rating)
 _review = partial(field_column, transparency_pb.Review)
-# The phases of a shift, from the number 1 on. The number 0 is offline.
+# Shift phases, numbered from 1. Phase 0 means offline.
 PHASES_OF_SHIFT = ("waiting_for_jobs", "en_route_to_pickup", "waiting_at_pickup", "on_job")
 _COURIER = Column("courier_id", Type.TEXT, "The courier.", person=True)
 

@@ -13,7 +13,7 @@ from dispatcher.core.redaction.people import FREE_TEXT_FIELDS, PERSON_ID_FIELDS
 
 
 class Type(Enum):
-    """The type of a column. The value is its name in PostgreSQL."""
+    """A column type. Each value is the PostgreSQL type name."""
 
     TEXT = "text"
     INTEGER = "bigint"
@@ -24,12 +24,12 @@ class Type(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """A column of a table.
+    """A column definition.
 
     Attributes:
-        text: Its meaning, with the unit.
-        path: The field of the table's record that it shows. Empty if the table computes it.
-        person: Whether it holds ids of people, which pseudonyms replace.
+        text: The description, including the unit.
+        path: The path of the source field in the table's record, or empty for a computed column.
+        person: Whether the column contains person IDs, which are replaced with pseudonyms.
     """
 
     name: str
@@ -41,12 +41,12 @@ class Column:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table.
+    """A table definition.
 
     Attributes:
-        row: What one row is.
-        time: The column by which `gig tables` selects rows.
-        record: The message whose fields the columns show: a record of the market, or gig.v1.Event.
+        row: A description of what each row represents.
+        time: The time column that `gig tables` uses to filter rows.
+        record: The protobuf message that the columns come from: one of the market's record types, or gig.v1.Event.
     """
 
     name: str
@@ -56,7 +56,7 @@ class Table:
     columns: tuple[Column, ...]
 
 
-# Every table begins with this column.
+# The first column of every table.
 MARKET_ID = Column("market_id", Type.TEXT, "The market.")
 _TYPES = {
     FieldDescriptor.CPPTYPE_STRING: Type.TEXT,
@@ -68,9 +68,9 @@ _MESSAGE_TYPES = {"google.protobuf.Timestamp": Type.TIME, "google.protobuf.Durat
 
 
 def field_column(record: type[Message], name: str, path: str, text: str) -> Column:
-    """Return a column that shows a field. Raises ValueError for a free-text field.
+    """Define a column from a protobuf field, raising ValueError for a free-text field.
 
-    The type follows from the field: times become timestamps, durations become seconds, and enums become words.
+    The column type is derived from the field type. Durations are converted to seconds, and enum values to names.
     """
     field = resolve_path(get_descriptor(record), path)[-1]
     if field.name in FREE_TEXT_FIELDS:
@@ -84,6 +84,6 @@ def field_column(record: type[Message], name: str, path: str, text: str) -> Colu
 
 
 def get_enum_words(enum: EnumDescriptor) -> dict[int, str]:
-    """Return the words for the values of an enum, except for 0, which means unspecified."""
+    """Map an enum's values to lower-case names without the prefix, omitting 0 (unspecified)."""
     prefix = get_enum_prefix(enum)
     return {value.number: value.name.removeprefix(prefix).lower() for value in enum.values if value.number}

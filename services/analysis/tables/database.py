@@ -21,13 +21,13 @@ from services.analysis.tables.columns import Table
 from services.analysis.tables.files import BATCH_SIZE
 
 DEFAULT_SCHEMA = "gig_tables"
-# Ends the comment of each loaded table. A table without it belongs to somebody else, and is never changed.
+# The suffix of each loaded table's comment. Tables without it belong to someone else and are never modified.
 MARK = "Loaded by gig tables."
-# Seconds that a load waits for another load, or for a query that reads a table.
+# The lock timeout in seconds, when waiting for another load or for a query that is reading a table.
 LOCK_LIMIT_S = 60
-# Key of the lock that lets one load run at a time: any constant that all processes share.
+# The advisory lock key that serialises loads. The value is arbitrary, but all processes must use the same one.
 LOCK_KEY = 7_164_190_002
-# A schema that is named after the market's user comes first in its search path, and would hide the market's tables.
+# A schema named after the market's database user comes first in the search path, and would shadow the market's tables.
 _BELONGS_TO_MARKET = """
 SELECT FROM pg_tables AS log JOIN pg_tables AS migrations USING (schemaname)
 WHERE log.tablename = 'event' AND migrations.tablename = 'migration' AND $1 IN (schemaname, log.tableowner)
@@ -40,30 +40,30 @@ FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace WHERE nspname
 
 
 def _load_error(text: str) -> DispatchError:
-    """Return the error of a failed load. ``text`` must not contain a part of the URL, which can hold a password."""
+    """Build the error for a failed load. ``text`` must not quote the URL, which may contain a password."""
     return DispatchError("TABLES_NOT_LOADED", text)
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The database and the schema that get the tables."""
+    """The destination database and schema."""
 
     url: str = field(repr=False)
     schema: str = DEFAULT_SCHEMA
 
     async def check(self) -> None:
-        """Raise DispatchError if the schema cannot take the tables. Change nothing."""
+        """Raise DispatchError if the tables cannot be created in the schema, without changing anything."""
         async with self._transaction() as connection:
             await self._create_tables(connection)
 
     async def load(self, folder: Path, report: Callable[[int], None]) -> None:
-        """Replace the rows of all tables.
+        """Replace the contents of all tables.
 
-        The tables themselves stay, with the privileges, indexes and views that analysts have added.
+        Tables are truncated rather than dropped, which preserves any privileges, indexes and views added by analysts.
 
         Args:
-            folder: Holds a Parquet file for each table.
-            report: Gets the number of rows loaded so far.
+            folder: A folder with one Parquet file per table.
+            report: A callback that receives the number of rows loaded so far.
 
         Raises:
             DispatchError: The tables cannot be loaded.
@@ -106,12 +106,12 @@ class Target:
             connection.terminate()
 
     async def _create_tables(self, connection: asyncpg.Connection) -> None:
-        """Create the schema, tables and columns that are missing, and describe them."""
+        """Create the schema and any missing tables and columns, and set their comments."""
         schema = self.schema
         if await connection.fetch(_BELONGS_TO_MARKET, schema):
             raise _load_error(f"--schema: {schema} is reserved for the market's own tables: choose another schema")
 
-        # CREATE SCHEMA IF NOT EXISTS needs the privilege to create schemas, also for one that exists.
+        # CREATE SCHEMA IF NOT EXISTS requires the CREATE privilege even if the schema already exists.
         if not await connection.fetch("SELECT FROM pg_namespace WHERE nspname = $1", schema):
             await connection.execute(f'CREATE SCHEMA "{schema}"')
 
@@ -137,7 +137,7 @@ class Target:
 async def _connect(url: str) -> asyncpg.Connection:
     try:
         return await Connector(url).connect()
-    except (ValueError, LookupError, OverflowError):  # their messages quote parts of the URL
+    except (ValueError, LookupError, OverflowError):  # these errors quote parts of the URL
         raise _load_error(
             "--to: the URL is not valid: write postgresql://USER@HOST:PORT/DATABASE, and percent-encode a password"
         ) from None

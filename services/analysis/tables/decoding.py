@@ -26,22 +26,22 @@ from services.analysis.tables.columns import Column, Table, get_enum_words
 
 # --- Fields
 
-# Arrays of the same length, by the names of their columns.
+# Equal-length arrays, keyed by column name.
 Arrays = dict[str, pa.Array]
-# Messages whose values need all of their fields.
+# Message types that are always decoded in full, because their values depend on several fields.
 _WHOLE = {"Timestamp", "Duration", "Position", "Money"}
 
 
 class Decoder:
-    """Decodes fields of one type of message.
+    """A decoder that extracts selected fields from one message type.
 
-    Times are Unix microseconds, durations are seconds, and enum values are words. A value is null if its message is
-    absent, and for empty texts, enums without a value, and removed positions.
+    Timestamps become Unix microseconds, durations become seconds, and enum values become names. Fields of absent
+    messages, empty strings, unspecified enums and removed positions all become null.
 
     Args:
-        record: The type of the messages. Each gives one row, unless ``each`` is set.
-        paths: The field of each column, by the name of the column. A repeated field gives its first value.
-        each: The path of a repeated message that gives one row for each element.
+        record: The message type. Each message produces one row, unless ``each`` is set.
+        paths: Each column's field path, keyed by column name. For a repeated field, the first value is used.
+        each: The path of a repeated message field to expand into one row per element.
     """
 
     def __init__(self, record: type[Message], paths: dict[str, str], each: str = "") -> None:
@@ -55,7 +55,7 @@ class Decoder:
         self._handler = HandlerPool([file]).get_for_message(file.message_types_by_name[partial_type.name])
 
     def decode(self, records: Sequence[bytes]) -> tuple[Arrays, pa.Array]:
-        """Return the columns, and for each row the index of its record."""
+        """Decode the records and return the columns, along with the index of each row's source record."""
         messages = self._handler.list_to_record_batch(list(records)).to_struct_array()
         indices = pa.array(np.arange(len(records)))
         elements = messages
@@ -75,18 +75,18 @@ class Decoder:
 
 
 def get_paths(columns: Iterable[Column]) -> dict[str, str]:
-    """Return the paths of the columns that show fields, by the names of the columns."""
+    """Map column names to field paths, skipping computed columns."""
     return {column.name: column.path for column in columns if column.path}
 
 
 def map_values(values: pa.Array, function: Callable[[Any], Any], result: pa.DataType) -> pa.Array:
-    """Return the function's result for each value. Calls it once for each different value. Nulls stay."""
+    """Apply ``function`` to an array, calling it once per distinct value. Nulls are preserved."""
     encoded = values.dictionary_encode()
     return pa.array([function(value) for value in encoded.dictionary.to_pylist()], result).take(encoded.indices)
 
 
 def _build_partial_type(message: Descriptor, paths: Iterable[str]) -> DescriptorProto:
-    """Return a message type with only the fields on these paths, so that decoding skips all others."""
+    """Build a message type with only the fields on these paths, so that decoding skips the rest."""
     subpaths_by_field: dict[str, list[str]] = {field.name: [] for field in message.fields if message.name in _WHOLE}
     for path in paths:
         name, _, rest = path.partition(".")
@@ -110,7 +110,7 @@ def _build_partial_type(message: Descriptor, paths: Iterable[str]) -> Descriptor
 
 
 def _extract_values(messages: pa.Array, path: list[FieldDescriptor]) -> pa.Array:
-    """Return the values of the last field on a path."""
+    """Extract and convert the values of the field at the end of ``path``."""
     *parents, field = path
     holders = pc.struct_field(messages, [parent.name for parent in parents])
     values = pc.struct_field(holders, field.name)
@@ -128,28 +128,28 @@ def _extract_values(messages: pa.Array, path: list[FieldDescriptor]) -> pa.Array
 
     if field.type == field.TYPE_STRING:
         return pc.if_else(pc.equal(values, ""), None, values)
-    if field.containing_type.name == "Position":  # a removed position has two zeros
+    if field.containing_type.name == "Position":  # a removed position is stored as (0, 0)
         has_latitude = pc.not_equal(pc.struct_field(holders, "latitude"), 0)
         has_longitude = pc.not_equal(pc.struct_field(holders, "longitude"), 0)
         return pc.if_else(pc.or_(has_latitude, has_longitude), values, None)
-    if field.containing_type.name == "Money" and field.name == "digits":  # the log omits it
+    if field.containing_type.name == "Money" and field.name == "digits":  # not stored in the log
         return map_values(pc.struct_field(holders, "currency_code"), get_currency_digits, pa.int64())
     return values
 
 
 def _to_microseconds(times: pa.Array, min_us: int, max_us: int) -> pa.Array:
-    """Return the microseconds of timestamps or durations, clamped to a range."""
+    """Convert timestamps or durations to microseconds, clamped to the given range."""
     seconds = pc.struct_field(times, "seconds").fill_null(0).to_numpy()
     nanos = pc.struct_field(times, "nanos").fill_null(0).to_numpy()
 
-    limit_s = 2**62 // SECOND  # far outside the range; the product cannot overflow
+    limit_s = 2**62 // SECOND  # far outside the valid range, but small enough to avoid overflow
     times_us = (seconds.clip(-limit_s, limit_s) * SECOND + nanos // 1000).clip(min_us, max_us)
     return pa.array(times_us, mask=times.is_null().to_numpy(zero_copy_only=False))
 
 
 # --- Tables
 
-# The columns of one or more tables, by the names of the tables.
+# The columns of one or more tables, keyed by table name.
 Tables = dict[str, Arrays]
 
 _JOBS = Decoder(JOBS.record, get_paths(JOBS.columns))
@@ -182,7 +182,7 @@ _TRANSFER_LINES = [get_enum_words(types_pb.PriceLineKind.DESCRIPTOR)[line] for l
 
 
 class EventPostings(NamedTuple):
-    """The serialized postings of an event, and the values that all of its rows share."""
+    """An event's serialised postings, plus the values shared by all of its rows."""
 
     postings: bytes
     sequence: int
@@ -204,14 +204,14 @@ decode_interventions = _make_row_decoder(INTERVENTIONS)
 
 
 def decode_offers(pairs: Sequence[tuple[bytes, bytes]]) -> Tables:
-    """Return the offers of pairs of events: an offer and its answer. The answer to an open offer is empty."""
+    """Decode (offer, answer) event pairs into the offers table. The answer is empty if the offer is still open."""
     columns, indices = _OFFERS.decode([offer for offer, _ in pairs])
     answers, _ = _ANSWERS.decode([answer for _, answer in pairs])
     return {"offers": _take_rows(answers, indices) | columns}
 
 
 def decode_money(events: Sequence[EventPostings]) -> Tables:
-    """Return the ledger entries of postings, and the pay lines among them."""
+    """Decode postings into the ledger entries and pay lines tables."""
     postings, *shared = zip(*events, strict=True)
     event_columns = dict(zip(EventPostings._fields[1:], map(pa.array, shared), strict=True))
 
@@ -228,7 +228,7 @@ def decode_money(events: Sequence[EventPostings]) -> Tables:
 
 
 def decode_jobs(records: Sequence[bytes]) -> Tables:
-    """Return the jobs, and the stops of each in the order of its route."""
+    """Decode job records into the jobs and stops tables, with each job's stops in route order."""
     jobs, job_indices = _JOBS.decode(records)
     stops, job_of_stop = _STOPS.decode(records)
     on_route = pc.indices_nonzero(pc.not_equal(stops["state"].fill_null(""), "removed"))
@@ -236,13 +236,13 @@ def decode_jobs(records: Sequence[bytes]) -> Tables:
     job_of_stop = job_of_stop.take(on_route)
 
     def find_last_stop(mask: pa.Array) -> Arrays:
-        """Return the last stop of each job for which the mask is true, or nulls."""
+        """Return each job's last stop that matches the mask, or nulls if there is none."""
         rows = pc.indices_nonzero(mask)[::-1]
         return _take_rows(stops, rows.take(pc.index_in(job_indices, job_of_stop.take(rows))))
 
     is_pickup = pc.equal(stops["stop"], "pickup")
     is_dropoff = pc.equal(stops["stop"], "dropoff")
-    # If a drop-off was attempted again, the last attempt gives the job's drop-off position.
+    # If a drop-off was reattempted, use the last attempt as the job's drop-off position.
     repeats_dropoff = pc.equal(stops["first_attempt_id"], find_last_stop(is_dropoff)["stop_id"].take(job_of_stop))
     pickup = find_last_stop(is_pickup)
     dropoff = find_last_stop(pc.or_(is_dropoff, repeats_dropoff))
@@ -274,6 +274,6 @@ def _take_rows(arrays: Arrays, indices: pa.Array) -> Arrays:
 
 
 def _number_rows(indices: pa.Array) -> pa.Array:
-    """Return 1, 2, ... for the rows of each record. ``indices``: the record of each row, in ascending order."""
+    """Return 1-based row numbers within each record. ``indices`` gives each row's record and must be sorted."""
     records: Any = indices.to_numpy()
     return pa.array(np.arange(1, len(records) + 1) - np.searchsorted(records, records))

@@ -25,13 +25,13 @@ from services.analysis.tables.decoding import Arrays, map_values
 
 # --- Pseudonyms
 
-# Hashed with the market's secret to derive a separate key, so that pseudonyms match no other hash of the market.
+# Hashed with the market's secret to derive a separate key, so that pseudonyms cannot be linked to its other hashes.
 PURPOSE = b"tables"
 HEX_DIGITS = 20
 
 
 def compute_pseudonym(secret: bytes, person_id: str) -> str:
-    """Return the pseudonym of a person: 80 bits of SHA-256, keyed with the market's secret."""
+    """Return a person's pseudonym: a SHA-256 hash keyed with the market's secret and truncated to 80 bits."""
     key = hashlib.sha256(secret + PURPOSE).digest()
     digest = hashlib.sha256(key + person_id.encode()).hexdigest()
     return f"p-{digest[:HEX_DIGITS]}"
@@ -40,7 +40,7 @@ def compute_pseudonym(secret: bytes, person_id: str) -> str:
 # --- Files
 
 Item = TypeVar("Item")
-# Rows or records that are written together.
+# The number of rows or records written per batch.
 BATCH_SIZE = 20_000
 ARROW_TYPES = {
     Type.TEXT: pa.string(),
@@ -52,7 +52,7 @@ ARROW_TYPES = {
 
 
 class Format(Enum):
-    """The format of the files. The value is also the ending of their names."""
+    """An output file format. Each value is also the file extension."""
 
     PARQUET = "parquet"
     CSV = "csv"
@@ -63,8 +63,8 @@ class Output:
     """Where and how to write tables.
 
     Attributes:
-        secret: The key of the pseudonyms of people, or None to write their ids.
-        since_us, until_us: Write only rows whose time is in this range, in Unix microseconds. None for all rows.
+        secret: The key used to derive pseudonyms, or None to write real IDs.
+        since_us, until_us: The time range of the rows to write, in Unix microseconds. None means unbounded.
     """
 
     folder: Path
@@ -76,7 +76,7 @@ class Output:
 
 
 class TableFile:
-    """The file of one table."""
+    """A writer for one table's file."""
 
     def __init__(self, table: Table, output: Output) -> None:
         self._output = output
@@ -92,7 +92,7 @@ class TableFile:
         self.rows = 0
 
     def write(self, arrays: Arrays) -> None:
-        """Write the rows in the output's time range. ``arrays`` needs all columns of the table except market_id."""
+        """Write the rows in the output's time range. ``arrays`` must contain every column except market_id."""
         output = self._output
         secret = self._output.secret
 
@@ -104,7 +104,7 @@ class TableFile:
             columns.append(values)
 
         rows = pa.Table.from_arrays(columns, schema=self._schema)
-        # Rows without a time are in no range.
+        # Either bound also filters out rows without a time.
         if output.since_us is not None:
             rows = rows.filter(pc.field(self._table.time).cast(pa.int64()) >= output.since_us)
         if output.until_us is not None:
@@ -120,26 +120,26 @@ class TableFile:
 
 
 class Batch(Generic[Item]):
-    """Gathers rows or records, and writes BATCH_SIZE of them at once."""
+    """A buffer that writes its rows or records once it has collected BATCH_SIZE of them."""
 
     def __init__(self, write: Callable[[Sequence[Item]], None]) -> None:
         self._write = write
         self._items: list[Item] = []
 
     def add(self, item: Item) -> None:
-        """Add an item."""
+        """Add an item, flushing the buffer if it is full."""
         self._items.append(item)
         if len(self._items) >= BATCH_SIZE:
             self.flush()
 
     def extend(self, items: Iterable[Item]) -> None:
-        """Add several items."""
+        """Add several items, flushing the buffer if it is full."""
         self._items += items
         if len(self._items) >= BATCH_SIZE:
             self.flush()
 
     def flush(self) -> None:
-        """Write the gathered items."""
+        """Write the buffered items."""
         items = self._items
         self._items = []
         if items:
@@ -147,14 +147,14 @@ class Batch(Generic[Item]):
 
 
 class TableFiles:
-    """The files of several tables. They are closed at the end of a ``with`` block."""
+    """The output files for several tables. Leaving the ``with`` block flushes and closes them."""
 
     def __init__(self, tables: Iterable[Table], output: Output) -> None:
         self._files = {table.name: TableFile(table, output) for table in tables}
         self._batches: list[Batch[Any]] = []
 
     def new_record_batch(self, to_columns: Callable[[Sequence[Item]], Mapping[str, Arrays]]) -> Batch[Item]:
-        """Return a batch for records. ``to_columns`` makes their columns, by the names of the tables."""
+        """Create a buffer for records. ``to_columns`` converts them to columns, keyed by table name."""
 
         def write(records: Sequence[Item]) -> None:
             for name, arrays in to_columns(records).items():
@@ -165,7 +165,7 @@ class TableFiles:
         return batch
 
     def new_row_batch(self, table: Table) -> Batch[tuple[Any, ...]]:
-        """Return a batch for rows of a table. A row has a value for each column except market_id."""
+        """Create a buffer for a table's rows. Each row must have a value for every column except market_id."""
         row_type = pa.struct([(column.name, ARROW_TYPES[column.type]) for column in table.columns[1:]])
 
         def to_columns(rows: Sequence[tuple[Any, ...]]) -> dict[str, Arrays]:
@@ -184,23 +184,23 @@ class TableFiles:
             file.close()
 
     def counts(self) -> dict[str, int]:
-        """Return the number of rows in each file, once they are closed."""
+        """Return each table's row count, which is final once the files are closed."""
         return {name: file.rows for name, file in self._files.items()}
 
 
-# --- The folder
+# --- Output folder
 
 # The files that an export may replace.
 NAMES = frozenset(f"{table.name}.{kind.value}" for table in CATALOGUE for kind in Format)
-# Holds the tables while they are written. It lies inside their folder, so that it has the same protection.
+# The staging folder for tables being written. It is inside the output folder, so the same permissions protect it.
 UNFINISHED = ".unfinished"
 
 
 @contextmanager
 def output_folder(out: Path) -> Iterator[Path]:
-    """Yield a new folder, whose files replace the tables in ``out`` at the end of the block. On error, discard it.
+    """Yield a staging folder whose files replace the tables in ``out`` on success, and are discarded on error.
 
-    Raises DispatchError if ``out`` is a file or holds other files.
+    Raises DispatchError if ``out`` is a file or contains unrelated files.
     """
     is_new = not out.exists()
     if not is_new and not out.is_dir():
@@ -229,7 +229,7 @@ def output_folder(out: Path) -> Iterator[Path]:
 
 # --- Options
 
-# Length of the key of pseudonyms, for a log without the secret of its market.
+# The length of the random pseudonym key used when the log does not include the market's secret.
 KEY_BYTES = 32
 # A callback that receives the number of events read so far.
 Report = Callable[[int], None]
@@ -240,8 +240,8 @@ class Choice:
     """The options of `gig tables`.
 
     Attributes:
-        real_ids: Whether to write the ids of people instead of pseudonyms.
-        since_us, until_us: The time range of the rows, in Unix microseconds. None for no limit.
+        real_ids: Whether to write people's real IDs instead of pseudonyms.
+        since_us, until_us: The time range of the rows to write, in Unix microseconds. None means unbounded.
     """
 
     format: Format = Format.PARQUET
@@ -250,7 +250,7 @@ class Choice:
     until_us: int | None = None
 
     def to_output(self, folder: Path, market_id: str, opened: events_pb.MarketOpened) -> Output:
-        """Return where and how to write the tables of a market. ``opened``: its first event."""
+        """Build the output settings for a market. ``opened`` is the body of its first event."""
         secret = None
         if not self.real_ids:
             secret = opened.secret or secrets.token_bytes(KEY_BYTES)

@@ -23,25 +23,25 @@ from services.runtime.process import rare_collections
 from services.runtime.process_pool import ProcessPool
 from services.worker.host.applied_event import get_phases
 
-# --- The replaying process
+# --- Replay process
 
 _WITH_ACTIVITY = get_bodies_for(Use.ACTIVITY)
-# These events neither begin nor end a job.
+# These events never start or end a job.
 _OFFER_EVENTS = ("offer_made", "offer_answered")
 
 
 class TableReplay:
-    """The market, and the rows that follow from its state."""
+    """A replay that rebuilds a market and writes the rows derived from its state."""
 
     def __init__(self, output: Output) -> None:
         self._files = TableFiles(RECORD_TABLES, output)
         self._rows = RecordRows(self._files)
         self._market = Market.new()
-        # The record of each job, serialized once the job has ended, which takes less memory.
+        # Job records by ID. Finished jobs are serialised to save memory.
         self._jobs: dict[str, job_pb.Job | bytes] = {}
 
     def add(self, event: events_pb.Event) -> None:
-        """Apply an event. Raises DamagedLog for a damaged event."""
+        """Apply an event, raising DamagedLog if it is corrupt."""
         market = self._market
         kind = event.WhichOneof("body") or ""
         sequence = event.sequence
@@ -49,7 +49,7 @@ class TableReplay:
 
         try:
             market.apply((event,))
-        except Exception as error:  # a damaged event can raise any exception
+        except Exception as error:  # a corrupt event can raise any exception
             raise replay_error(market.market_id, event, error) from error
 
         jobs = [] if kind in _OFFER_EVENTS else self._find_jobs(event)
@@ -62,7 +62,7 @@ class TableReplay:
                 self._rows.change_phase(courier_id, phase, sequence, at_us)
 
     def finish(self) -> dict[str, int]:
-        """Write the remaining rows, close the files, and return the number of rows of each table."""
+        """Write the remaining rows, close the files and return each table's row count."""
         with self._files:
             market_jobs = queries.jobs(self._market)
             for job_id, record in self._jobs.items():
@@ -82,48 +82,48 @@ class TableReplay:
         return [] if past_job is None else [past_job]
 
 
-# The state of the replaying process, which ``begin`` sets.
+# The replay process's global state, set by ``begin``.
 _replay: TableReplay
 
 
 def begin(output: Output) -> None:
-    """Open the files. This is the initializer of the replaying process."""
+    """Initialise the replay process and open its output files."""
     global _replay
     _replay = TableReplay(output)
 
 
 def add(events: Sequence[bytes]) -> None:
-    """Apply the next events, which are serialized."""
+    """Apply the next batch of serialised events."""
     with rare_collections():
         for event in events:
             _replay.add(events_pb.Event.FromString(event))
 
 
 def finish() -> dict[str, int]:
-    """Finish the tables, and return the number of rows of each."""
+    """Finish writing the tables and return their row counts."""
     return _replay.finish()
 
 
-# --- The reading process
+# --- Reader process
 
-# The number of events that the replaying process gets at once.
+# The number of events sent to the replay process per batch.
 BATCH_SIZE = 2_000
-# Reading pauses while more batches than this wait for the replaying process.
+# Reading pauses while more than this many batches are queued for the replay process.
 MAX_PENDING_BATCHES = 4
 
 
 def write_log_file(source: Path, out: Path, choice: Choice, report: Report) -> dict[str, int]:
-    """Write the tables of a log file, and return the number of rows of each.
+    """Export tables from a log file and return their row counts.
 
     Args:
         source: The log file.
-        out: The folder that gets the tables.
-        choice: What to write.
-        report: Gets the number of events read so far.
+        out: The output folder.
+        choice: The export options.
+        report: A callback that receives the number of events read so far.
 
     Raises:
-        LogFileError: The file is damaged.
-        DamagedLog: The market refuses the log.
+        LogFileError: The file is corrupt.
+        DamagedLog: An event cannot be applied to the market.
     """
     events = read_log(source)
     first = next(events)
@@ -142,7 +142,7 @@ def _write(events: Iterator[events_pb.Event], output: Output, report: Report) ->
         pending = deque[Future[None]]()
         batch: list[bytes] = []
 
-        # Finish each event before reading the next, because a queue of parsed events would not fit the CPU cache.
+        # Process each event before reading the next, because a queue of parsed events would not fit in the CPU cache.
         for event in events:
             rows.add(event)
             batch.append(event.SerializeToString())

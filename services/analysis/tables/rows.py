@@ -39,7 +39,7 @@ from services.analysis.tables.columns import get_enum_words
 from services.analysis.tables.decoding import EventPostings
 from services.analysis.tables.files import TableFiles
 
-# --- Rows of events
+# --- Rows derived from events
 
 EVENT_TABLES = (OFFERS, ROUNDS, SURGE_TICKS, PAY_LINES, LEDGER_ENTRIES, RATINGS, DECISIONS, REVIEWS, INTERVENTIONS)
 _SURGE_KINDS: list[str | None] = [value_name(types_pb.JobKind, kind) for kind in KINDS]
@@ -48,7 +48,7 @@ _DECISIONS = get_enum_words(transparency_pb.DecisionKind.DESCRIPTOR)
 
 
 class EventRows:
-    """Writes the rows of events to files. Call ``add`` for every event in order, then ``finish``."""
+    """A writer for the rows derived from events. Call ``add`` for every event in order, then ``finish``."""
 
     def __init__(self, files: TableFiles) -> None:
         self._money = files.new_record_batch(decoding.decode_money)
@@ -60,13 +60,13 @@ class EventRows:
         self._decisions = files.new_row_batch(DECISIONS)
         self._surge_ticks = files.new_row_batch(SURGE_TICKS)
 
-        # Records that later events can change, serialized.
+        # Serialised records that later events may still change.
         self._open_offers: dict[str, bytes] = {}
         self._last_ratings: dict[tuple[str, int], bytes] = {}
         self._last_reviews: dict[str, bytes] = {}
 
     def add(self, event: events_pb.Event) -> None:
-        """Add the rows of an event."""
+        """Add the rows for an event."""
         kind = event.WhichOneof("body") or ""
         body = getattr(event, kind)
 
@@ -79,14 +79,14 @@ class EventRows:
             self._add_decisions(event)
 
     def finish(self) -> None:
-        """Add the rows of open offers, ratings and reviews, in their state at the end of the log."""
+        """Add the offers that are still open, and the final state of every rating and review."""
         self._offers.extend((offer, b"") for offer in self._open_offers.values())
         self._ratings.extend(self._last_ratings.values())
         self._reviews.extend(self._last_reviews.values())
 
     def _add_money(self, event: events_pb.Event, kind: str, body: Any) -> None:
         postings = copy_with_sentences(body.postings)
-        if postings.transfers:  # the table lists them after the legs
+        if postings.transfers:  # the ledger table lists transfers after the legs
             postings = types_pb.Postings(
                 currency_code=postings.currency_code, legs=[*postings.legs, *postings.transfers]
             )
@@ -109,7 +109,7 @@ class EventRows:
         sequence = event.sequence
         at_us = timestamp_us(event.time)
 
-        # In reverse, so that the first entry for a person and a decision counts.
+        # Iterate in reverse, so that the first entry for each person and decision wins.
         rows = {
             (person_id, decision_id): (sequence, at_us, person_id, decision_id, _DECISIONS.get(kind), job_id or None)
             for person_id, decision_id, kind, job_id, _ in reversed(find_decisions(event))
@@ -132,13 +132,13 @@ class EventRows:
         sequence = event.sequence
         at_us = timestamp_us(event.time)
 
-        # An older event has one value for each cell, for all kinds.
+        # Older events have a single value per cell that covers all job kinds.
         kinds = _SURGE_KINDS if len(body.demand) > len(cells) else [None]
         ticks = zip(product(kinds, cells), body.demand[:], body.supply[:], body.multiplier_percent[:], strict=True)
         self._surge_ticks.extend(
             (sequence, at_us, f"{cell:x}", demand, supply, percent, kind)
             for (kind, cell), demand, supply, percent in ticks
-            # Many cells of the event have only smoothed values.
+            # Skip the many cells that have only smoothed values.
             if demand or supply or percent != NO_SURGE_PERCENT
         )
 
@@ -165,7 +165,7 @@ _HANDLERS: dict[str, Callable[[EventRows, events_pb.Event, Any], None]] = {
 }
 
 
-# --- Rows of jobs and shifts
+# --- Job and shift rows
 
 RECORD_TABLES = (JOBS, STOPS, SHIFTS, PHASES)
 OFFLINE = 0
@@ -173,7 +173,7 @@ OFFLINE = 0
 
 @dataclass(slots=True, kw_only=True)
 class Shift:
-    """A shift in progress. Times are Unix microseconds. ``spent_us``: the time in each phase that has ended."""
+    """A shift in progress. Times are Unix microseconds, and ``spent_us`` totals the completed time in each phase."""
 
     sequence: int
     start_us: int
@@ -184,7 +184,7 @@ class Shift:
 
 
 class RecordRows:
-    """Writes the rows of jobs, stops, shifts and phases to files. Call ``finish`` after the last change."""
+    """A writer for job, stop, shift and phase rows. Call ``finish`` after the last change."""
 
     def __init__(self, files: TableFiles) -> None:
         self._jobs = files.new_record_batch(decoding.decode_jobs)
@@ -193,17 +193,17 @@ class RecordRows:
         self._shifts: dict[str, Shift] = {}
 
     def add_job(self, record: bytes) -> None:
-        """Add a job and its stops. ``record``: the job in its last state, serialized."""
+        """Add a job and its stops. ``record`` is the job's final state, serialised."""
         self._jobs.add(record)
 
     def change_phase(self, courier_id: str, phase: int, sequence: int, at_us: int) -> None:
-        """Record a courier's phase after an event. Call it in the order of the courier's events.
+        """Record a courier's phase after an event. Each courier's events must be recorded in order.
 
         Args:
             courier_id: The courier.
-            phase: OFFLINE, or the position in PHASES_OF_SHIFT counted from 1. It may be the same as before.
-            sequence: The sequence of the event.
-            at_us: When the phase began, in Unix microseconds.
+            phase: OFFLINE, or a 1-based index into PHASES_OF_SHIFT. An unchanged phase is ignored.
+            sequence: The event's sequence number.
+            at_us: When the phase started, in Unix microseconds.
         """
         shift = self._shifts.get(courier_id)
         current_phase = OFFLINE if shift is None else shift.phase
@@ -224,7 +224,7 @@ class RecordRows:
             shift.phase_start_us = at_us
 
     def finish(self) -> None:
-        """Add the shifts in progress."""
+        """Add rows for the shifts that are still in progress."""
         for courier_id, shift in self._shifts.items():
             self._end_phase(courier_id, shift, None)
             self._end_shift(courier_id, shift, None)

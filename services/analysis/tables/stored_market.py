@@ -18,21 +18,21 @@ from services.analysis.tables.rows import EVENT_TABLES, RECORD_TABLES, EventRows
 from services.runtime.process import rare_collections
 from services.runtime.process_pool import ProcessPool
 
-# Rows that a cursor fetches at once.
+# The number of rows that a cursor fetches per round trip.
 PREFETCH = 1_000
 
 
 async def write_stored_market(log: LogReader, url: str, out: Path, choice: Choice, report: Report) -> dict[str, int]:
-    """Write the tables of a stored market, and return the number of rows of each.
+    """Export tables from a market's database and return their row counts.
 
-    The tables end with the last event that the server has written to its SQL projections, usually 0.1 s ago.
+    The export stops at the last event applied to the SQL projections, which usually lag by about 0.1 s.
 
     Args:
-        log: As LogStore.as_of_now returns it.
-        url: The URL of the log's database.
-        out: The folder that gets the tables.
-        choice: What to write.
-        report: Gets the number of events read so far.
+        log: A log reader from ``LogStore.as_of_now``.
+        url: The database URL.
+        out: The output folder.
+        choice: The export options.
+        report: A callback that receives the number of events read so far.
     """
     connection: Any = log.database
     last_sequence = await connection.fetchval(query("tables_until"), log.market_id) or 0
@@ -56,7 +56,7 @@ async def write_stored_market(log: LogReader, url: str, out: Path, choice: Choic
 
 
 def _write_records(url: str, snapshot: str, output: Output) -> dict[str, int]:
-    """Write jobs, stops, shifts and phases, in the second process. Return the number of rows of each."""
+    """Write the job, stop, shift and phase tables in the second process, and return their row counts."""
     return asyncio.run(_read_records(url, snapshot, output))
 
 

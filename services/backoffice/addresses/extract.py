@@ -33,48 +33,48 @@ from services.backoffice.addresses.index import get_addresses_path
 from services.backoffice.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET
 from services.backoffice.addresses.words import join_words, split_words, to_terms
 
-# Classes of settlements, the largest first, each with its reach: its typical radius in metres.
+# Settlement ranks, largest first, and the reach (typical radius) of each in metres.
 REACH_M = dict(zip(("city", "town", "village", "hamlet"), (8000.0, 2500.0, 1200.0, 400.0), strict=True))
-# A larger settlement is in the context of a place up to this multiple of its reach.
+# A larger settlement is part of a feature's context if it is within this multiple of its reach.
 CONTEXT_REACHES = 2.0
-# Each settlement or district within these metres is in the context too.
+# Any locality within this distance is also part of the context.
 NEIGHBOUR_M = 1000.0
-# A feature whose tags name no city has that of a house within these metres.
+# A feature without a city tag inherits the city of the nearest tagged feature within this distance.
 SAME_CITY_M = 300.0
-# A city is large if it has this many postcodes, each with this many houses. Fewer houses can be wrong tags.
+# A city is large if it has this many postcodes with this many houses each. Lower counts may be tagging errors.
 LARGE_CITY_POSTCODES = 3
 LARGE_CITY_HOUSES = 5
 # The admin_level of a municipality in most countries.
 MUNICIPALITY_LEVEL = "8"
-# Classes of the parts of a city, and the metres within which a label names them.
+# District ranks, and the distance in metres within which a district appears in a label.
 DISTRICT_M = {"suburb": 1500.0, "quarter": 600.0, "neighbourhood": 250.0}
-# Parts of streets with the same name are one street if they lie in neighbouring cubes of this size.
+# Street segments with the same name are merged if they are in adjacent grid cubes of this size.
 STREET_CUBE_M = 200.0
-# The same for places.
+# The cube size for merging places.
 PLACE_CUBE_M = 30.0
-# Degrees between two points of a way, about 45 m.
+# The spacing of points sampled along a way (about 45 m).
 STEP_DEGREES = 0.0004
-# A street is cut into parts of this many points, and each part gets its own city.
+# Streets are split into segments of this many points, and each segment is assigned to a city separately.
 PART_POINTS = 4
-# The most names of one feature.
+# The maximum number of names per feature.
 MAX_NAMES = 8
-# The most characters of a tag's value.
+# Tag values are truncated to this many characters.
 MAX_TAG_LENGTH = 120
 
 Tags = dict[str, str]
-# The name of a municipality, and the outline of one of its parts.
+# A municipality's name and one of its polygons.
 Border = tuple[str, shapely.Polygon]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Feature:
-    """A house, a part of a street, or a place.
+    """A house, street segment, place or locality.
 
     Attributes:
-        points: One point, or points along a line.
-        street: The street and number of a place.
-        rank: The class of a locality.
-        is_address: Whether it can name a position, unlike a river or a railway.
+        points: A single point, or points along a line.
+        street: A place's street and house number.
+        rank: A locality's class, such as "town".
+        is_address: Whether reverse geocoding may return the feature. False for rivers and railways, for example.
     """
 
     kind: job_service_pb.AddressKind.ValueType
@@ -93,7 +93,7 @@ class Feature:
 
 
 class Surroundings(NamedTuple):
-    """The area and the context of a feature. ``city``: its city, if that has house numbers of its own."""
+    """A feature's area, context and city. ``city`` is empty unless the city has its own house numbering."""
 
     area: str
     context: list[str]
@@ -101,17 +101,17 @@ class Surroundings(NamedTuple):
 
 
 def write_addresses(extract: Path, network: Path) -> None:
-    """Write the file of addresses beside a road network.
+    """Write the address file next to a road network.
 
-    It is a ZIP file with one CSV file of names and one of points. The same extract gives the same bytes.
+    The file is a ZIP archive with one CSV file of names and one of points. The output is byte-for-byte reproducible.
 
     Args:
         extract: An OpenStreetMap extract.
-        network: The path of the road network, without file endings.
+        network: The road network's path, without an extension.
 
     Raises:
         OSError: The file cannot be written.
-        RuntimeError: The extract is damaged.
+        RuntimeError: The extract is corrupt.
     """
     features = [feature for tags, points in _read_tagged_objects(extract) for feature in _build_features(tags, points)]
     rows = _build_rows(features, _read_borders(extract))
@@ -157,7 +157,7 @@ def _read_tagged_objects(extract: Path) -> Iterator[tuple[Tags, list[Point]]]:
 
 
 def _read_borders(extract: Path) -> list[Border]:
-    """Return the name and the outline of each part of a municipality, if the extract has the whole outline."""
+    """Return a (name, polygon) pair for each part of a municipality whose outline is entirely within the extract."""
     level_filter = osmium.filter.TagFilter(("admin_level", MUNICIPALITY_LEVEL))
     relations: Iterable[Any] = osmium.FileProcessor(extract.absolute(), osm.RELATION).with_filter(level_filter)
     borders = [
@@ -184,7 +184,7 @@ def _get_points(way: osm.Way) -> list[Point]:
 
 
 def _build_features(tags: Tags, points: list[Point]) -> Iterator[Feature]:
-    """Yield the houses and the named feature that a node or way stands for."""
+    """Yield the houses and the named feature that a node or way represents."""
     if not points or tags.get("boundary") == "administrative":
         return
 
@@ -233,7 +233,7 @@ def _build_features(tags: Tags, points: list[Point]) -> Iterator[Feature]:
 
 
 def _sample_line(line: list[Point]) -> list[Point]:
-    """Return evenly spaced points on a line, with its ends."""
+    """Return evenly spaced points along a line, including both endpoints."""
     shape = shapely.LineString(line)
     shares = np.linspace(0, 1, int(shape.length / STEP_DEGREES) + 2)
     points = shapely.get_coordinates(shapely.line_interpolate_point(shape, shares, normalized=True))
@@ -249,12 +249,12 @@ def _compute_centre(points: Sequence[Point]) -> Point:
 
 
 def _to_cartesian(points: Sequence[Point]) -> Any:
-    """Return points as coordinates in metres, shape (n, 3)."""
+    """Convert points to Cartesian coordinates in metres, shape (n, 3)."""
     return StraightLine(1.0, (1.0,)).embed(*np.array(points).reshape(-1, 2).T)
 
 
 def _find_municipalities(features: Sequence[Feature], borders: Sequence[Border]) -> list[str]:
-    """Return for each feature the settlement after which its municipality is named, or an empty text."""
+    """Return the settlement that each feature's municipality is named after, or an empty string if there is none."""
     settlements = [feature for feature in features if feature.rank in REACH_M]
     names: dict[str, str] = {}
     for name, outline in borders:
@@ -264,13 +264,13 @@ def _find_municipalities(features: Sequence[Feature], borders: Sequence[Border])
 
     points = shapely.STRtree(shapely.points([feature.middle for feature in features]))
     municipalities = np.full(len(features), "", dtype=object)
-    for name, outline in sorted(borders, key=lambda border: -border[1].area):  # an enclave comes last
+    for name, outline in sorted(borders, key=lambda border: -border[1].area):  # largest first, so enclaves win
         municipalities[points.query(outline, "contains")] = names.get(name, "")
     return list(municipalities)
 
 
 def _find_postal_cities(features: Sequence[Feature]) -> dict[str, str]:
-    """Return the postcodes of large cities, each with its city. The post also names suburbs after such a city."""
+    """Map each postcode of a large city to that city, whose name postal addresses also use for its suburbs."""
     counts = Counter((feature.postcode, feature.city) for feature in features if feature.postcode and feature.city)
     pairs = [pair for pair, count in counts.items() if count >= LARGE_CITY_HOUSES]
     postcode_counts = Counter(city for _, city in pairs)
@@ -280,7 +280,7 @@ def _find_postal_cities(features: Sequence[Feature]) -> dict[str, str]:
 def _read_tagged_cities(
     features: Sequence[Feature], municipalities: Sequence[str], nearest: Sequence[Sequence[str]]
 ) -> dict[int, str]:
-    """Return the city of each feature whose tags name one, by index. A district or a short name stands for its city."""
+    """Return each tagged feature's city, keyed by index. Districts and short names are resolved to the full city."""
     settlements = {feature.names[0] for feature in features if feature.rank in REACH_M}
     districts = {feature.names[0] for feature in features if feature.rank in DISTRICT_M}
     postal_cities = _find_postal_cities(features)
@@ -303,8 +303,8 @@ def _find_cities(
 ) -> Iterator[tuple[str, str]]:
     """Yield the city and the likely postcode of each feature.
 
-    The city comes from its tags, or else from a house nearby, its municipality, its postcode, or the first of its
-    ``nearest`` settlements.
+    The city is taken from the first available source: the feature's tags, a nearby house, its municipality, its
+    postcode, or the first of its ``nearest`` settlements.
     """
     tagged = _read_tagged_cities(features, municipalities, nearest)
     counts = Counter((features[index].postcode, city) for index, city in tagged.items() if features[index].postcode)
@@ -316,7 +316,7 @@ def _find_cities(
 
     rows = zip(features, municipalities, np.ravel(all_metres), np.ravel(neighbours), strict=True)
     for index, (feature, municipality, metres, neighbour) in enumerate(rows):
-        settlement = nearest[index][0]  # a small extract can have none
+        settlement = nearest[index][0]  # may be empty in a small extract
         has_neighbour = metres <= SAME_CITY_M or (tagged and not settlement)
         source = indexes[neighbour] if has_neighbour and index not in tagged else index
         postcode = features[source].postcode
@@ -327,15 +327,15 @@ def _find_cities(
 
 
 def _find_surroundings(features: Sequence[Feature], borders: Sequence[Border]) -> Iterator[Surroundings]:
-    """Yield the surroundings of each feature. The distance from a settlement counts in multiples of its reach."""
+    """Yield each feature's surroundings. Distances to a settlement are measured in multiples of its reach."""
     positions = _to_cartesian([feature.middle for feature in features])
     localities = [feature for feature in features if feature.kind == LOCALITY]
 
     def find_nearest(rank: str, reach_m: float) -> Iterator[tuple[float, str]]:
-        """Return for each feature the nearest locality of a class, as (distance / ``reach_m``, name)."""
+        """Return each feature's nearest locality of this rank, as (distance / ``reach_m``, name)."""
         candidates = [locality for locality in localities if locality.rank == rank]
         metres, indexes = KDTree(_to_cartesian([locality.points[0] for locality in candidates])).query(positions)
-        # Without candidates, KDTree returns the index after the last one, which gets the empty name.
+        # If there are no candidates, KDTree returns an index one past the end, which maps to the empty name.
         names = [*(locality.names[0] for locality in candidates), ""]
         return zip(np.ravel(metres / reach_m).tolist(), (names[index] for index in np.ravel(indexes)), strict=True)
 
@@ -369,7 +369,7 @@ def _find_surroundings(features: Sequence[Feature], borders: Sequence[Border]) -
         if city in numbered_cities:
             context = [name for name in context if name not in numbered_cities]
 
-        # People may also write the municipality for one of its villages, or the village for the municipality.
+        # People may write a municipality's name instead of one of its villages, or vice versa.
         if city not in municipality_names:
             context.append(municipality)
         if municipality and nearest[1] not in municipality_names:
@@ -384,7 +384,7 @@ def _find_surroundings(features: Sequence[Feature], borders: Sequence[Border]) -
 
 
 def _group_features(features: Sequence[Feature], cities: Sequence[str]) -> Iterable[list[int]]:
-    """Group the indexes of adjoining features that have the same name. Houses join their street in their city."""
+    """Group adjacent features with the same name, as lists of indexes. Houses join their street in the same city."""
     keys: dict[tuple[int, str, str], int] = {}
     key_numbers = []
     cube_sizes_m = []
@@ -404,7 +404,7 @@ def _group_features(features: Sequence[Feature], cities: Sequence[str]) -> Itera
     cubes, cube_indexes = np.unique(cubes, axis=0, return_inverse=True)
     neighbours = KDTree(cubes).query_pairs(1, p=np.inf, output_type="ndarray")
 
-    # The nodes of the graph are the features, then the cubes.
+    # The graph has a node for each feature, followed by a node for each cube.
     feature_edges = np.column_stack([feature_indexes, len(features) + cube_indexes.ravel()])
     edges = np.vstack([feature_edges, len(features) + neighbours])
     node_count = len(features) + len(cubes)
@@ -421,7 +421,7 @@ def _group_features(features: Sequence[Feature], cities: Sequence[str]) -> Itera
 
 
 def _build_rows(features: Sequence[Feature], borders: Sequence[Border]) -> dict[str, list[Sequence[object]]]:
-    """Return the rows of names and points, as in ``index.TABLES``. The index adds the terms when it loads them."""
+    """Build the name and point rows for ``index.TABLES``, without the search terms, which are added at load time."""
     rows: dict[str, list[Sequence[object]]] = {"address_name": [], "address_point": []}
     if not features:
         return rows
@@ -458,7 +458,7 @@ def _build_rows(features: Sequence[Feature], borders: Sequence[Border]) -> dict[
 
 
 def _find_middle_point(points: Sequence[Point]) -> Point:
-    """Return the point that is closest to the centre, so that the position of a bent street lies on it."""
+    """Return the point closest to the centre, so that a curved street's position is on the street itself."""
     latitude, longitude = _compute_centre(points)
     return min(points, key=lambda point: (point[0] - latitude) ** 2 + (point[1] - longitude) ** 2)
 

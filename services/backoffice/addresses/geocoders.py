@@ -18,16 +18,16 @@ from geo.units import Point
 from services.backoffice.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET, Candidate
 
 log = logging.getLogger(__name__)
-# geopy logs each URL, and the body of each error. Both hold what people search for.
+# geopy logs every URL and error response body, both of which reveal what people search for.
 logging.getLogger("geopy").disabled = True
 
-# Results to ask for.
+# The maximum number of results per search.
 MAX_RESULTS = 10
-# Requests that may be in progress, so that a slow geocoder leaves the queue of searches to other markets.
+# The limit on in-flight requests, so that a slow geocoder cannot fill the search queue shared with other markets.
 MAX_REQUESTS = 32
-# The focus is the position near which results are preferred. A geocoder gets it with this many decimals: about 1 km.
+# The focus (the position that results are biased towards) is rounded to about 1 km before it is sent to a geocoder.
 FOCUS_DECIMALS = 2
-# Degrees around the focus in which Nominatim prefers results, and in which Pelias searches first.
+# Half the size of the bounding box around the focus. Nominatim prefers results inside it, and Pelias searches it first.
 BOX_DEGREES = 0.3
 
 
@@ -37,10 +37,10 @@ class _PeliasAutocomplete(Pelias):  # type: ignore[misc]  # geopy has no types
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Format:
-    """The keys under which a geocoder returns the parts of an address. The first with a value counts.
+    """The response keys for each address component. If there are several, the first non-empty one is used.
 
     Attributes:
-        rank: The key of the result's class.
+        rank: The key for the result's type, such as street or city.
     """
 
     number: str
@@ -83,10 +83,10 @@ _LOCALITIES = (*_SETTLEMENTS, "locality", "localadmin", "district", "borough", "
 
 
 class Geocoder:
-    """A geocoder. Implements services.backoffice.addresses.ranking.AddressSource.
+    """A client for an external geocoder. Implements services.backoffice.addresses.ranking.AddressSource.
 
     Args:
-        setting: Its kind and URL, such as photon+http://localhost:2322.
+        setting: The geocoder's kind and URL, such as photon+http://localhost:2322.
     """
 
     def __init__(self, setting: str) -> None:
@@ -96,7 +96,7 @@ class Geocoder:
         self._is_failing = False
 
     async def search(self, text: str, focus: Point | None, *, is_finished: bool) -> list[Candidate]:
-        """Return the geocoder's results, with each street of an area once."""
+        """Return the geocoder's results, deduplicating streets with the same name and area."""
         box = None
         if focus is not None:
             focus = (round(focus[0], FOCUS_DECIMALS), round(focus[1], FOCUS_DECIMALS))
@@ -135,9 +135,9 @@ class Geocoder:
 
     @asynccontextmanager
     async def _open_client(self, pelias_class: type[Any]) -> AsyncIterator[Any]:
-        """Yield a client without a time limit. Raise MarketUnavailable if the block fails.
+        """Yield a geopy client with no timeout, and raise MarketUnavailable if the geocoder is busy or fails.
 
-        Each request has a client of its own, so that no cookie or connection links the searches of people.
+        Each request uses a new client, so that searches cannot be linked through a cookie or a connection.
         """
         unavailable = MarketUnavailable("GEOCODER_UNAVAILABLE", "the geocoder fails: try again, or send positions")
         if self._requests >= MAX_REQUESTS:
@@ -161,7 +161,7 @@ class Geocoder:
             async with client:
                 yield client
             self._is_failing = False
-        # geopy raises the built-in errors for a response in another format.
+        # geopy raises built-in exceptions if a response has an unexpected format.
         except (GeopyError, LookupError, TypeError, ValueError, AttributeError) as error:
             if not self._is_failing:
                 log.warning("the geocoder at %s fails: %s", url.host, type(error).__name__)
@@ -199,7 +199,7 @@ class Geocoder:
             names = [name or street or location.address]
             return Candidate(kind=kind, names=names, house_number="", area=area, context=context, point=point)
 
-        # Many houses are known only by a shop or an office in them.
+        # Many houses are mapped only through a shop or an office inside them.
         house = [f"{street} {number}"] if number and street else []
         area = ", ".join(filter(None, [*house, area]))
         return Candidate(kind=PLACE, names=[name, *house], house_number="", area=area, context=context, point=point)

@@ -44,46 +44,46 @@ from services.runtime.logs import redact_error
 
 log = logging.getLogger(__name__)
 
-# The tables of the index, with the columns that a load fills.
+# The index's tables, and the columns that are populated from the address file.
 TABLES = {
     "address_name": ("name_id", "kind", "names", "area", "context", "position", "name_words", "words"),
     "address_point": ("name_id", "house_number", "first_word", "area", "position"),
     "address_word": ("word",),
 }
-# The version of ``to_terms``. With a new one, each server builds its index again from the same file.
+# The version of ``to_terms``. Incrementing it makes every server rebuild its index from the same file.
 TERMS_VERSION = 5
-# Wall seconds until a failed load begins again.
+# The delay before retrying a failed load, in wall-clock seconds.
 RETRY_S = 10.0
-# Wall seconds for each statement of a load.
+# The statement timeout during a load, in wall-clock seconds.
 LOAD_LIMIT_S = 3600.0
-# Queries that a process runs at a time, so that the log always gets a connection.
+# The per-process limit on concurrent queries, so that a connection is always available for the event log.
 MAX_CONCURRENT_QUERIES = 3
-# The most streets and places that a search compares with its text.
+# The maximum number of streets and places that a search compares with the query.
 MAX_NAMES = 40
-# The search radius of reverse geocoding.
+# The search radius for reverse geocoding.
 NEAR_M = 500.0
-# The same for a rounded position. It covers the area of a RoughPlace.
+# The search radius for a rounded position, large enough to cover a RoughPlace.
 ROUGH_NEAR_M = 1500.0
-# Metres that reverse geocoding adds to the distance of each kind of candidate, so that it prefers houses.
+# A distance penalty for each kind of candidate, so that reverse geocoding prefers houses.
 HANDICAP_M = {STREET: 30.0, PLACE: 40.0, LOCALITY: NEAR_M}
 # Words that can follow a house number.
 NUMBER_SUFFIXES = frozenset({"bis", "ter"})
 
 
 def get_addresses_path(network: Path) -> Path:
-    """Return the path of the file with the addresses of a road network."""
+    """Return the path of a road network's address file."""
     return network.with_name(f"{network.name}.addresses.zip")
 
 
 class AddressIndex:
-    """The index of one market. Implements services.backoffice.addresses.ranking.AddressSource.
+    """A market's address index. Implements services.backoffice.addresses.ranking.AddressSource.
 
     Args:
-        file: The file with the addresses of the market's road network.
+        file: The address file for the market's road network.
         market_id: The market that uses the index.
-        pool: The connections for searches.
-        dsn: The URL of the database, for a load.
-        connections: Limits the queries of all markets of the process.
+        pool: The connection pool for searches.
+        dsn: The database URL, used for loading the file.
+        connections: Limits concurrent queries across all markets in the process.
     """
 
     def __init__(
@@ -97,22 +97,22 @@ class AddressIndex:
         self._load_finished = asyncio.Event()
 
     async def load(self) -> None:
-        """Load the file into the database. Until that is done, the market searches its previous index.
+        """Load the file into the database. Searches use the market's previous index until the load completes.
 
-        Try again while the database fails. Log an error if the file is damaged.
+        Database failures are retried indefinitely. If the file is corrupt, an error is logged instead.
         """
         try:
             archive, digest = await asyncio.to_thread(_open_archive, self._file)
             with archive:
                 while not await self._try_load(archive, digest):
                     await asyncio.sleep(RETRY_S)
-        except Exception as error:  # the market goes on without addresses
+        except Exception as error:  # the market keeps running without the new addresses
             log.error("%s cannot be read (%s): run gig travel roads again", self._file, redact_error(error))
 
         self._load_finished.set()
 
     async def _try_load(self, archive: zipfile.ZipFile, digest: str) -> bool:
-        """Try to load the file, and return False if the database has failed."""
+        """Try to load the file, returning False on a retryable database error."""
         try:
             await self._load(archive, digest)
         except asyncpg.DataError:
@@ -123,7 +123,7 @@ class AddressIndex:
         return True
 
     async def _load(self, archive: zipfile.ZipFile, digest: str) -> None:
-        """Load the file in one transaction, unless the database has it. Processes take turns."""
+        """Load the file in one transaction, unless it is already loaded. A lock serialises concurrent loads."""
         connection = await Connector(self._dsn).connect(command_timeout=LOAD_LIMIT_S)
         try:
             async with transaction(connection):
@@ -142,9 +142,9 @@ class AddressIndex:
             connection.terminate()
 
     async def search(self, text: str, focus: Point | None, *, is_finished: bool) -> list[Candidate]:
-        """Return the streets, houses and places that have all words of a text.
+        """Return the streets, houses and places that match every word of a query.
 
-        If there are none, accept those that lack one word, or that have only the word beside a number.
+        If there are none, fall back to those that are missing one word or match only the word next to a number.
         """
         words = to_terms(text)
         if not words:
@@ -155,7 +155,7 @@ class AddressIndex:
         address_words = split_country(words)[0] if is_finished else words
         required_words = _select_required_words(address_words) or _select_required_words(words) or words
 
-        # Look up a tsquery for each word, and for each compound of neighbouring words.
+        # Build a tsquery for each word, and for each compound of adjacent words.
         compound_spans = find_compounds(words)
         compound_rows = await self._fetch("known_address_words", index_id, list(compound_spans))
         tsqueries = {word: f"'{word}'" for (word,) in compound_rows}
@@ -193,7 +193,7 @@ class AddressIndex:
     async def _add_city_postcodes(
         self, index_id: int, candidates: list[Candidate], postcodes: set[str]
     ) -> list[Candidate]:
-        """Return the candidates with ``city_postcodes`` filled in. Postcodes that the map lacks are left out."""
+        """Return the candidates with ``city_postcodes`` filled in, ignoring postcodes that are not on the map."""
         cities = {}
         for postcode in postcodes:
             rows = await self._fetch("postcode_areas", index_id, postcode)
@@ -209,7 +209,7 @@ class AddressIndex:
     async def reverse_geocode(self, point: Point, *, is_rough: bool) -> Candidate | None:
         """Return the nearest house, place or street within NEAR_M, or None.
 
-        With ``is_rough``, a place comes last, and the search widens to ROUGH_NEAR_M if it must.
+        With ``is_rough``, places rank last, and the search widens to ROUGH_NEAR_M if nothing is found.
         """
         candidates = await self._fetch_near(point, NEAR_M)
         if is_rough and not candidates:
@@ -230,9 +230,9 @@ class AddressIndex:
     async def _fetch_tsqueries(
         self, index_id: int, required_words: list[str], last_word: str, whole_text: str
     ) -> dict[str, str]:
-        """Return for each word a tsquery of the indexed words that it may stand for; empty if there are none.
+        """Map each word to a tsquery for the indexed words that it may match, or to "" if there are none.
 
-        The last word and the whole text also match as prefixes, and the last word does so even with a typing error.
+        The last word and the whole query also match as prefixes, the last word even if it contains a typo.
         """
         words = {*required_words, whole_text}
         unfinished = {last_word, whole_text}
@@ -248,7 +248,7 @@ class AddressIndex:
         return {word: " | ".join(sorted(alternatives)) for word, alternatives in terms.items()}
 
     async def _fetch_index_id(self) -> int:
-        """Return the id of the market's index, waiting for the first load. Raises MarketUnavailable if that fails."""
+        """Return the market's index ID, waiting for the initial load. Raises MarketUnavailable if the load failed."""
         rows = await self._fetch("address_index", self._market_id)
         if not rows:
             await self._load_finished.wait()
@@ -265,14 +265,14 @@ class AddressIndex:
 
 
 def _open_archive(file: Path) -> tuple[zipfile.ZipFile, str]:
-    """Return the archive, and a digest of the checksums of its files."""
+    """Open the archive, and return it with a digest of its members' checksums and TERMS_VERSION."""
     archive = zipfile.ZipFile(file)
     members = [(member.filename, member.file_size, member.CRC) for member in archive.infolist()]
     return archive, hashlib.sha256(repr((TERMS_VERSION, members)).encode()).hexdigest()
 
 
 def _build_table_files(archive: zipfile.ZipFile) -> dict[str, IO[bytes]]:
-    """Return a CSV file for each of TABLES. Terms are computed at load time, with the same ``to_terms`` as searches."""
+    """Build a CSV file for each of TABLES. Terms are computed here so that they use the same rules as searches."""
     name_csv = io.StringIO()
     vocabulary = set[str]()
     writer = csv.writer(name_csv, quoting=csv.QUOTE_ALL)
@@ -297,17 +297,17 @@ def _build_table_files(archive: zipfile.ZipFile) -> dict[str, IO[bytes]]:
 def _plan_searches(
     words: list[str], spellings: list[list[str]], tsqueries: dict[str, str]
 ) -> Iterator[list[list[str]]]:
-    """Yield the phrases of a strict search, then those of a looser one. A result has all words of one phrase.
+    """Yield the phrases for a strict search, then for a looser one. A result must match every word of some phrase.
 
     Args:
-        words: The terms of the text.
-        spellings: Its required words: first as they are typed, then with each compound that the index knows.
-        tsqueries: The tsquery of each word. It is empty if the word is unknown.
+        words: The query's terms.
+        spellings: The required words, first as typed and then with each compound that is in the index.
+        tsqueries: Each word's tsquery, which is empty for unknown words.
     """
     phrases = [[word for word in spelling if tsqueries[word]] for spelling in spellings]
     shorter_phrases = [phrase[:index] + phrase[index + 1 :] for phrase in phrases for index in range(len(phrase))]
 
-    # Whatever else a text says, a word of the street's name stands beside the house number.
+    # Whatever else the query contains, the word next to the house number is part of the street name.
     main_words = [word for word in words if word in tsqueries and word not in STREET_TYPES | FILLERS]
     streets = [[after] for before, after in pairwise(main_words) if before.isdigit()]
     streets += [[before] for before, after in pairwise(main_words) if after.isdigit() and not find_postcodes([after])]
@@ -317,13 +317,13 @@ def _plan_searches(
         # A shortened phrase must keep at least half of the words, and not only street types such as "road".
         return phrase in spellings or (2 * len(phrase) >= len(spellings[0]) and not STREET_TYPES.issuperset(phrase))
 
-    # If a word is unknown, others may be part of a note too, and match only a part of the street by chance.
+    # If one word is unknown, others may also belong to a note and match part of a street only by chance.
     yield [phrase for phrase in phrases if phrase in spellings or (is_specific(phrase) and not streets)]
     yield [*filter(is_specific, phrases + shorter_phrases), *(street for street in streets if tsqueries[street[0]])]
 
 
 def _select_required_words(words: list[str]) -> list[str]:
-    """Return the words without fillers and parts of a house number or postcode, which no name needs to have."""
+    """Return the words that a result must match, dropping fillers and parts of house numbers or postcodes."""
     optional_words = FILLERS | NUMBER_SUFFIXES
     return [word for word in dict.fromkeys(words) if len(word) > 1 and word.isalpha() and word not in optional_words]
 

@@ -8,16 +8,16 @@ from typing import NamedTuple
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
 
-# A house lies on the line between two others only if they are at most this far apart.
+# Interpolate between two houses only if they are at most this far apart.
 MAX_GAP_M = 500.0
-# Otherwise it lies by a house whose number differs by at most this much, which is about 150 m in most streets.
+# Otherwise, use a house whose number differs by at most this much, which is about 150 m on most streets.
 MAX_DIFFERENCE = 16
-# Numbers in the thousands count blocks or metres, not houses. The same distance is then a larger difference.
+# Numbers in the thousands count blocks or metres rather than houses, so they change faster over the same distance.
 MAX_DIFFERENCE_OF_THOUSANDS = 100
 
 
 class House(NamedTuple):
-    """A house of a street. ``number``: the digits with which its house number begins."""
+    """A house on a street. ``number`` is the leading digits of its house number."""
 
     number: int
     area: str
@@ -25,7 +25,7 @@ class House(NamedTuple):
 
 
 def estimate_house(number: int, houses: Sequence[House]) -> House | None:
-    """Return a house between or beside its neighbours, on its own side if possible. None if it is far from all."""
+    """Interpolate a house or return a close neighbour, preferring the same side of the street. None if none is near."""
     own_side = [house for house in houses if house.number % 2 == number % 2]
     max_difference = MAX_DIFFERENCE if number < 1000 else MAX_DIFFERENCE_OF_THOUSANDS
 

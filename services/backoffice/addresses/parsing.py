@@ -11,9 +11,9 @@ from babel import Locale
 
 from services.backoffice.addresses.words import FILLERS, extract_digits, join_words, to_terms
 
-# The languages in which a country can be named.
+# The languages in which country names are recognised.
 LANGUAGES = ("en", "fr", "de", "es", "ca", "it", "nl", "pt")
-# The most words in the name of a country.
+# The maximum number of words in a country name.
 MAX_COUNTRY_WORDS = 4
 
 _FLOOR = r"(?:floor|fl(?!\ ?\d{4})|[ée]tage|[ée]t|og|ug|obergeschoss|stock(?:werk)?|piso?|planta)"
@@ -38,9 +38,9 @@ _NOTE = re.compile(
     )(?!\w)\.?""",
     re.IGNORECASE | re.VERBOSE,
 )
-# A note begins a part of the text, or follows both street and number. Elsewhere its words belong to a name.
+# A note either starts a segment or follows both the street and the number. Elsewhere, its words are part of a name.
 _BEFORE_NOTE = re.compile(r"(?:^|[,;(/]|\d ?(?:[a-z]|bis|ter)?| -|^\d.*\w \w+)\W*\Z", re.IGNORECASE)
-# 12, 12a, 12 bis, 12-14 or 46/3, also without a space after the street, but not 42nd or B12.
+# Matches 12, 12a, 12 bis, 12-14 or 46/3, even without a space after the street name, but not 42nd or B12.
 # The second group is a letter that may belong to the street, as in 12 W.
 _NUMBER = re.compile(
     r"""(?:(?<![\da-z])|(?<=[^\W\d]{2}))(
@@ -56,7 +56,7 @@ _RANGE = re.compile(r"(\d{1,5}) ?[-–] ?(\d{1,5})")
 
 
 def split_note(text: str) -> tuple[str, str]:
-    """Return the address in a text, and what it says about the flat, the floor or the bell, as it is written."""
+    """Split a string into the address and a verbatim note about the flat, floor or doorbell."""
     text = " ".join(text.replace("\n", ", ").split())
 
     address = ""
@@ -77,10 +77,10 @@ def split_note(text: str) -> tuple[str, str]:
 
 
 def is_flat_note(note: str) -> bool:
-    """Return whether a note is only a flat, a floor or a part of a building, and not a code or a request."""
+    """Return whether a note specifies only a flat, floor or part of a building, rather than a door code or request."""
     if _NUMBER.fullmatch(note) and not note.isdigit():  # 46/3 or 4B
         return True
-    # The prefix stands for a house number, which some patterns need. Only codes and requests match a named group.
+    # Prepend a dummy house number, which some patterns require. Only codes and requests match a named group.
     return any(match[0] == note and not match.lastgroup for match in _NOTE.finditer(f"1, {note}"))
 
 
@@ -90,15 +90,15 @@ def has_note(instructions: str, note: str) -> bool:
 
 
 def find_house_number(text: str, terms: Sequence[str], expected: str, area: Collection[str] = ()) -> str:
-    """Return the house number of a text as it is written. Of several, take the first one beside the street's name.
+    """Return an address's house number as written. If there are several, prefer the first one next to the street name.
 
-    A long number counts before that name or at the start of the text, unless it is the area's postcode and
-    occurs only once, or the area's name follows it. Any other long number is a postcode.
+    A number of four or more digits is a postcode unless it precedes the street name or starts the address. Even then,
+    it is a postcode if the area's name follows it, or if it matches the area's postcode and occurs only once.
 
     Args:
         text: An address.
-        terms: The terms of the text that are not the street's name.
-        expected: A number that counts even if its form is unusual.
+        terms: The address's terms, excluding the street name.
+        expected: A number to accept even if its format is unusual.
         area: The terms of the street's postcodes and city.
     """
     available = Counter(terms)
@@ -125,23 +125,23 @@ def find_house_number(text: str, terms: Sequence[str], expected: str, area: Coll
 
 
 def split_doors(number: str) -> list[str]:
-    """Return the parts of a number such as 46/3/12: the house, then the staircase and the door."""
+    """Split a number such as 46/3/12 into the house, staircase and door."""
     return [part.strip() for part in _DOOR.split(number)]
 
 
 def split_rest(
     text: str, number: str, unknown: Collection[str], city_ends: Collection[str], postcodes: Collection[str]
 ) -> tuple[str, str]:
-    """Return an address without the words that are a name or a hint for the courier, and these words.
+    """Split free text into the address and any extra words, such as a name or a hint for the courier.
 
-    Words that may belong to the name of the street or the city stay, as in "Old Mill Road" or "New York".
+    Words that may be part of the street or city name stay in the address, as in "Old Mill Road" or "New York".
 
     Args:
         text: An address.
-        number: Its house number, as it is written.
-        unknown: Its terms that the map does not explain.
-        city_ends: The last terms of the names of its city and districts.
-        postcodes: The postcodes that the map has. They always stay.
+        number: The house number, as written.
+        unknown: The terms that match nothing on the map.
+        city_ends: The last term of each city and district name.
+        postcodes: The postcodes that are on the map, which always stay in the address.
     """
     number_terms = to_terms(number)
     kept = []
@@ -171,14 +171,14 @@ def split_rest(
 def _find_address_words(
     words: list[str], number: str, unknown: Collection[str], postcodes: Collection[str], ends: Collection[str]
 ) -> slice:
-    """Return which words between two commas belong to the address.
+    """Return the slice of a comma-delimited segment's words that belongs to the address.
 
     Args:
-        words: The words as they are written.
-        number: The first term of the house number, if it is among them.
-        unknown: The terms that the map does not explain.
-        postcodes: The postcodes that the map has.
-        ends: The terms after which a note can begin.
+        words: The words, as written.
+        number: The house number's first term, if it is in this segment.
+        unknown: The terms that match nothing on the map.
+        postcodes: The postcodes that are on the map.
+        ends: The terms after which a note can start.
     """
     terms = [[term for term in to_terms(word) if term not in FILLERS] for word in words]
     number_index = next((index for index, word in enumerate(terms) if number in word), 0)
@@ -188,7 +188,7 @@ def _find_address_words(
     if not known:
         return slice(0, len(words))
 
-    # One word before a street can be a part of its name. Two with capitals are the name of a person or a firm.
+    # One word before a street may be part of its name, but two capitalised words are a person's or company's name.
     first = terms[known[0]][0]
     is_name = bool(number) and sum(word[0].isupper() for word in words[: known[0]]) > 1
     start = known[0] if is_name or first == number or first in postcodes else 0
@@ -205,7 +205,7 @@ def parse_city(area: str) -> str:
 
 
 def expand_house_range(number: str) -> list[str]:
-    """Return the houses that a number stands for, the lowest first. 10-14 are three houses on one side of a street."""
+    """Expand a house number range in ascending order. For example, 10-14 is three houses on one side of a street."""
     if match := _RANGE.fullmatch(number):
         first = int(match[1])
         last = int(match[2])
@@ -217,7 +217,7 @@ def expand_house_range(number: str) -> list[str]:
 
 
 def split_country(terms: list[str]) -> tuple[list[str], str]:
-    """Return the terms without the country at their end, and its ISO code, which is empty if there is none."""
+    """Split off a trailing country name, and return the remaining terms and its ISO code (empty if there is none)."""
     for start in range(max(len(terms) - MAX_COUNTRY_WORDS, 0), len(terms)):
         if code := find_country_code(terms[start:]):
             return terms[:start], code
@@ -225,7 +225,7 @@ def split_country(terms: list[str]) -> tuple[list[str], str]:
 
 
 def find_country_code(terms: list[str]) -> str:
-    """Return the ISO code of the country with this name or code, or an empty text."""
+    """Return the ISO code for a country name or code, or an empty string if it is not recognised."""
     return _load_country_codes().get(join_words(terms), "")
 
 

@@ -47,7 +47,7 @@ STREET = job_service_pb.ADDRESS_KIND_STREET
 PLACE = job_service_pb.ADDRESS_KIND_PLACE
 LOCALITY = job_service_pb.ADDRESS_KIND_LOCALITY
 
-# Costs of differences between a text and a candidate.
+# The cost of each kind of difference between a query and a candidate.
 FILLER_COST = 0.05
 IN_RANGE_COST = 0.05
 IN_AREA_COST = 0.1
@@ -61,50 +61,50 @@ TYPO_COST = 0.5
 NOTE_WORD_COST = 0.5
 OTHER_NUMBER_COST = 1.0
 UNKNOWN_WORD_COST = 2.0
-# It is close to UNKNOWN_POSTCODE_COST, so that a postcode that the map lacks never decides between two cities.
+# Kept close to UNKNOWN_POSTCODE_COST, so that a postcode missing from the map never decides between two cities.
 OTHER_POSTCODE_COST = 0.4
-# A candidate fits about as well as the best one if its cost is higher by less than this.
+# A candidate is a close runner-up if its cost is within this margin of the best.
 MARGIN = 0.175
 
-# These costs only order the results. For a place outside the service area:
+# The next three costs affect only the sort order. This one applies to places outside the service area.
 OUTSIDE_COST = 0.6
-# Multiplied by ln(1 + kilometres from the focus), the position near which results are preferred:
+# Multiplied by ln(1 + kilometres from the focus). The focus is the position that results are biased towards.
 DISTANCE_COST = 0.08
-# For a street that lacks the house:
+# Applies to a street on which the requested house is not mapped.
 NO_HOUSE_COST = 0.3
 
-# The fewest letters of a word in which a search forgives a typing error.
+# The minimum word length at which a search tolerates a typo.
 MIN_TYPO_LETTERS = 3
-# The same for a clear match.
+# The minimum word length at which a clear match tolerates a typo.
 MIN_CLEAR_TYPO_LETTERS = 5
 # Equally good matches that are closer than this count as one, such as a shop and its building.
 SAME_PLACE_M = 100.0
-# A house can be this far from the middle of its street.
+# The maximum distance between a house and the middle of its street.
 SAME_STREET_M = 1500.0
-# A street names a rounded position from at most this far away.
+# A rounded position is labelled with a street name only if the street is within this distance.
 ROUGH_STREET_M = 200.0
-# The most houses of a written range that count as one building. "3-120" is more likely flat 3 of house 120.
+# The largest house number range that counts as one building. "3-120" is more likely flat 3 at number 120.
 MAX_RANGE_HOUSES = 6
-# The length of the code of a state or canton.
+# The length of a state or canton code.
 REGION_LETTERS = 2
 # Countries in which 3/46 is door 3 of house 46.
 DOOR_FIRST_COUNTRIES = ("AU", "NZ")
-# The limit of Place.label.
+# The length limit for Place.label.
 MAX_LABEL_LENGTH = 200
 
-# The cost of a difference, and whether it is minor, so that a clear match allows it.
+# A difference's cost, and whether it is minor enough to be allowed in a clear match.
 Difference = tuple[float, bool]
 
 
 class Location(IntEnum):
-    """How much the map says about the position of a match. Of matches that fit equally well, the lowest counts."""
+    """How precisely the map locates a match. Among equally good matches, the lowest value wins."""
 
     EXACT = 0
-    # The map lacks the house, and has houses with similar numbers.
+    # The house is not mapped, but houses with similar numbers are.
     BY_NEIGHBOURS = 1
-    # The number is far from all that the street has, or only an adjoining street of the same name has it.
+    # The number is far from any mapped on the street, or is found only on an adjoining street of the same name.
     DOUBTFUL = 2
-    # The map has no house in the street.
+    # The street has no mapped houses.
     STREET_ONLY = 3
 
 
@@ -113,11 +113,11 @@ class Candidate:
     """A house, street or place.
 
     Attributes:
-        names: Its name, then its other names. For a house, those of its street.
-        area: The end of its label, such as postcode and city.
+        names: The primary name, followed by alternative names. A house has its street's names.
+        area: The last part of the label, such as the postcode and city.
         context: Other words that people may add, such as the nearest city and the country.
-        city_postcodes: For each postcode of the text that the source knows, whether the city has it.
-        houses: The houses of a street, as far as the source knows them.
+        city_postcodes: For each postcode in the query that the source recognises, whether it belongs to the city.
+        houses: A street's mapped houses, if the source provides them.
     """
 
     kind: job_service_pb.AddressKind.ValueType
@@ -131,14 +131,14 @@ class Candidate:
 
     @property
     def lacks_house(self) -> bool:
-        """Return whether it is a street with a house number that the map does not have."""
+        """Return whether this is a street with a house number that is not on the map."""
         return self.kind == STREET and bool(self.house_number)
 
     def make_rough(self, point: Point) -> Candidate:
-        """Return only its street, or else its district and city, as the name of a rounded position."""
+        """Return a coarse version for labelling a rounded position: the street if near, or the district and city."""
         parts = self.area.split(", ")
         city = " ".join(word for word in parts[-1].split() if not extract_digits(word))  # without the postcode
-        # The area of a place can begin with its street and house number.
+        # A place's area may start with its street and house number.
         districts = [] if self.kind == PLACE else parts[:-1]
         if self.kind == LOCALITY:
             districts = [self.names[0]]
@@ -149,7 +149,7 @@ class Candidate:
         return replace(self, kind=LOCALITY, names=[area.partition(", ")[0]], house_number="", area=area, point=point)
 
     def to_address(self) -> job_service_pb.Address:
-        """Return the candidate as a message of the contract."""
+        """Convert the candidate to an Address message."""
         parts = dict.fromkeys([f"{self.names[0]} {self.house_number}".strip(), *self.area.split(", ")])
         label = ", ".join(part for part in parts if part)
         label = "".join(filter(str.isprintable, label))
@@ -165,25 +165,25 @@ class Candidate:
 
 
 class AddressSource(Protocol):
-    """An index or a geocoder. Its methods raise MarketUnavailable, and never put their arguments into an error."""
+    """An index or a geocoder. Methods raise MarketUnavailable on failure, and errors never include their arguments."""
 
     async def search(self, text: str, focus: Point | None, *, is_finished: bool) -> list[Candidate]:
-        """Return candidates for a text, and prefer those near the focus. ``is_finished``: nobody is still typing."""
+        """Return candidates for a query, preferring those near the focus. ``is_finished`` is False for autocomplete."""
 
     async def reverse_geocode(self, point: Point, *, is_rough: bool) -> Candidate | None:
-        """Return the house, place or street at a position, or None. ``is_rough``: only its street or area counts."""
+        """Return the house, place or street at a position, or None. With ``is_rough``, the street or area suffices."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Match:
-    """How well a candidate fits a text. A street candidate takes the text's house number, which the courier needs.
+    """How well a candidate matches a query. A street keeps the query's house number, which the courier needs.
 
     Attributes:
-        fits: Whether the text names the candidate in full, and nothing contradicts it.
-        is_plausible: Whether it is similar enough to suggest when no match is clear.
-        note: The rest of the text, such as a firm or a door.
-        is_served: Whether it lies in the service area.
-        focus_m: Its distance from the focus, or 0 without one.
+        fits: Whether the query contains the candidate's full name, and nothing that contradicts it.
+        is_plausible: Whether the candidate is similar enough to suggest when there is no clear match.
+        note: The rest of the query, such as a company name or a door number.
+        is_served: Whether the candidate is in the service area.
+        focus_m: The distance from the focus, or 0 if there is no focus.
     """
 
     candidate: Candidate
@@ -205,13 +205,13 @@ class Match:
 def rank_candidates(
     text: str, candidates: Iterable[Candidate], in_service_area: Iterable[bool], focus: Point | None, country: str = ""
 ) -> list[Match]:
-    """Return the matches of the candidates, the best first.
+    """Score the candidates against a query and return the matches, best first.
 
     Args:
         text: The address, without its note.
         candidates: The results of an index or a geocoder.
-        in_service_area: For each candidate, whether it lies in the service area.
-        focus: The position near which results are preferred.
+        in_service_area: Whether each candidate is in the service area.
+        focus: The position that results are biased towards.
         country: The ISO code of the market's country.
     """
     all_matches = []
@@ -234,9 +234,9 @@ def rank_candidates(
 
 
 def _compare_with_houses(street: Match, houses: Sequence[Match]) -> Match | None:
-    """Return the match of a street with the text's house number, or None if the map has that house.
+    """Return a street match, or None if the house that it stands in for is already among ``houses``.
 
-    The house can lie in another part of the street, because maps have gaps in streets and cities have borders.
+    The house may be on another section of the street, since streets are split by gaps in the map and by city borders.
     """
     terms = to_terms(f"{street.candidate.names[0]} {street.candidate.house_number}")
     for house in houses:
@@ -254,7 +254,7 @@ def _compare_with_houses(street: Match, houses: Sequence[Match]) -> Match | None
 
 
 def find_clear_match(matches: Sequence[Match]) -> Match | None:
-    """Return the best match, if it fits and no other place fits about as well. The service area decides a tie."""
+    """Return the best match if it fits and has no close runner-up, or None. The service area breaks ties."""
     min_cost = min((match.cost for match in matches), default=0.0)
     contenders = [match for match in matches if match.cost < min_cost + MARGIN]
     contenders = [match for match in contenders if match.is_served] or contenders
@@ -266,9 +266,9 @@ def find_clear_match(matches: Sequence[Match]) -> Match | None:
 
 
 def _is_rival(other: Match, best: Match) -> bool:
-    """Return whether a match that fits about as well as the best one is another place that the text may mean.
+    """Return whether a close runner-up is a different place that the query could refer to.
 
-    Maps lack many houses. So a street without the house competes with a house elsewhere, if it is nearer to the focus.
+    Many houses are unmapped, so a street without the house rivals a house elsewhere if it is closer to the focus.
     """
     if other.location == best.location:
         return best.metres_to(other) > SAME_PLACE_M
@@ -280,20 +280,20 @@ def _is_rival(other: Match, best: Match) -> bool:
 
 
 def match_candidate(text: str, candidate: Candidate, country: str = "") -> Match:
-    """Return the match of a text with the name of a candidate that fits best."""
+    """Match a query against each of a candidate's names, and return the best match."""
     matches = (_match_name(text, replace(candidate, names=(name,)), country) for name in candidate.names)
     return min(matches, key=lambda match: match.cost)
 
 
 def _match_name(text: str, candidate: Candidate, country: str) -> Match:
-    """Return the match of a text with a candidate that has one name. If all else fits, unknown words are a note."""
+    """Match a query against a candidate with a single name. If everything else fits, unknown words become a note."""
     whole = _explain_text(text, candidate, country)
     typed = to_terms(text)
     unknown = {term for term, count in Counter(whole.unknown).items() if count >= typed.count(term)}
     if not unknown or not whole.number:
         return whole.match
     if typed[-1] in unknown and len(typed[-1]) > REGION_LETTERS and split_country(typed)[1]:
-        return whole.match  # it names another country
+        return whole.match  # the query specifies another country
 
     localities = _list_localities(candidate)
     city_ends = {name[-1] for name in localities}
@@ -302,7 +302,7 @@ def _match_name(text: str, candidate: Candidate, country: str) -> Match:
     if rest.unknown or not rest.number:
         return whole.match
 
-    # The city stands apart from the street. In "Old York Road 5, Leeds", it is not York.
+    # The city must appear separately from the street name: "Old York Road 5, Leeds" is not in York.
     before, _, after = address.partition(rest.number)
     if "," in text.partition(rest.number)[2]:
         after = after.partition(",")[2]
@@ -317,11 +317,11 @@ def _match_name(text: str, candidate: Candidate, country: str) -> Match:
 
 @dataclass(frozen=True, slots=True)
 class _Explanation:
-    """A match, and what it says about the terms of its text.
+    """A match, with details of how it accounts for the query's terms.
 
     Attributes:
-        unknown: The terms that nothing explains.
-        number: The house number as it is written, if it and the whole name of the street fit.
+        unknown: The unexplained terms.
+        number: The house number as written, provided that both it and the full street name match.
     """
 
     match: Match
@@ -330,7 +330,7 @@ class _Explanation:
 
 
 def _explain_text(text: str, candidate: Candidate, country: str) -> _Explanation:
-    """Explain the terms of a text, in any order: by a candidate's name, then its number, then its surroundings."""
+    """Match a query's terms, in any order, against a candidate's name, then its number, then its surroundings."""
     typed = to_terms(text)
     name = to_terms(candidate.names[0])
     if join_words(typed) == join_words(name) and join_words(typed).isalpha() and candidate.kind != HOUSE:
@@ -350,7 +350,7 @@ def _explain_text(text: str, candidate: Candidate, country: str) -> _Explanation
     for term in to_terms(number):
         unexplained.remove(term)
 
-    # "42 West 10th Street" has the terms of "10 West 42nd Street". But no house number stands inside a name.
+    # "42 West 10th Street" has the same terms as "10 West 42nd Street", but a house number is never inside a name.
     inner_terms = [term for term in typed if term not in unexplained][1:-1]
     if extract_digits(join_words(name)) and number not in name and number in inner_terms:
         differences.append((OTHER_NUMBER_COST, False))
@@ -366,7 +366,7 @@ def _explain_text(text: str, candidate: Candidate, country: str) -> _Explanation
     differences += [(OTHER_NUMBER_COST if extract_digits(term) else UNKNOWN_WORD_COST, False) for term in unknown]
     cost = round(sum(cost for cost, _ in differences) + FILLER_COST * (len(unexplained) - len(unknown)), 3)
 
-    # A typing error can also add, drop or replace a space.
+    # A typo can also add, drop or replace a space.
     same_digits = extract_digits(text) == extract_digits(candidate.names[0])
     if cost > TYPO_COST + FILLER_COST and same_digits and is_one_typo_apart(join_words(typed), join_words(name)):
         return _Explanation(replace(match, cost=TYPO_COST + FILLER_COST, fits=False))
@@ -380,7 +380,7 @@ def _explain_text(text: str, candidate: Candidate, country: str) -> _Explanation
 
 
 def _join_compound(terms: list[str], others: list[str]) -> list[str]:
-    """Join neighbouring terms that ``others`` has as one word, such as "goethe strasse" for "goethestrasse"."""
+    """Join adjacent terms that are a single word in ``others``, such as "goethe strasse" for "goethestrasse"."""
     for word, span in find_compounds(terms).items():
         if word in others and word not in terms:
             return [*terms[: span.start], word, *terms[span.stop :]]
@@ -388,7 +388,7 @@ def _join_compound(terms: list[str], others: list[str]) -> list[str]:
 
 
 def _score_omission(term: str, name: list[str], *, is_house: bool) -> Difference:
-    """Return the cost of leaving out a term of a name, and whether a clear match allows it."""
+    """Return the cost of omitting a term from a name, and whether a clear match allows the omission."""
     if not set(name) - FILLERS - STREET_TYPES:  # such as Avenue D or Court Road
         return OMITTED_WORD_COST, False
     if term in FILLERS:
@@ -399,12 +399,12 @@ def _score_omission(term: str, name: list[str], *, is_house: bool) -> Difference
 
 
 def _match_number(written: str, candidate: Candidate, country: str) -> Match:
-    """Return the match of a house number alone. The candidate takes the number, unless that contradicts it."""
+    """Score the house number alone. The returned candidate adopts the number unless it conflicts with its own."""
     parts = split_doors(written)
     if country in DOOR_FIRST_COUNTRIES and to_terms(written) != to_terms(candidate.house_number):
         parts.reverse()
 
-    # 46/3 is a door of house 46, unless the map has it as a house.
+    # 46/3 is door 3 of house 46, unless the map lists 46/3 as a house.
     house_parts = len(split_doors(candidate.house_number))
     number = "/".join(parts[:house_parts])
     doors = len(parts[house_parts:])
@@ -430,7 +430,7 @@ def _match_number(written: str, candidate: Candidate, country: str) -> Match:
 
 
 def _list_localities(candidate: Candidate) -> list[list[str]]:
-    """Return the terms of the names of a candidate's city, districts and surroundings, without its country."""
+    """Return the terms of each city, district and nearby locality name for a candidate, excluding the country."""
     parts = f"{candidate.area}, {candidate.context}".split(", ")
     names = ([term for term in to_terms(part) if term.isalpha() and term not in FILLERS] for part in parts)
     return [name for name in names if name and not find_country_code(name)]
@@ -439,7 +439,7 @@ def _list_localities(candidate: Candidate) -> list[list[str]]:
 def _explain_surroundings(
     terms: list[str], candidate: Candidate, country: str, unfinished: list[str]
 ) -> tuple[list[str], list[Difference]]:
-    """Explain terms as a candidate's country, postcode and city. Return the other terms, and the differences."""
+    """Match terms against a candidate's country, postcode and city. Return the leftover terms and the differences."""
     if not terms:
         return [], []
 
@@ -466,7 +466,7 @@ def _explain_surroundings(
             differences.append((OTHER_POSTCODE_COST, False))
     terms = [term for term in terms if term not in postcodes]
 
-    # Maps seldom have the code of a state or canton, as in "Baltimore, MD".
+    # Maps rarely include state or canton codes, as in "Baltimore, MD".
     regions = {
         term for before, term in pairwise(terms) if before in context and term.isalpha() and len(term) == REGION_LETTERS
     }
@@ -480,15 +480,15 @@ def _explain_surroundings(
 def _pair_words(
     typed: list[str], words: list[str], unfinished: list[str]
 ) -> tuple[list[str], list[str], list[Difference]]:
-    """Pair typed words with the words of a candidate, the most alike first.
+    """Greedily pair the query's words with a candidate's words, most similar first.
 
     Args:
-        typed: The words of the text.
-        words: The words of the candidate.
-        unfinished: The last word of the text, if there is one. It may be unfinished.
+        typed: The query's words.
+        words: The candidate's words.
+        unfinished: The query's last word, if any, which may be incomplete.
 
     Returns:
-        The unpaired words of the text, those of the candidate, and the difference of each pair.
+        The query's unpaired words, the candidate's unpaired words, and the difference for each pair.
     """
     pairs = []
     for typed_index, typed_word in enumerate(typed):
@@ -509,7 +509,7 @@ def _pair_words(
 
 
 def compare_words(typed: str, word: str, may_be_unfinished: bool) -> Difference | None:
-    """Return the cost of taking a typed word for another, and whether a clear match allows it. None: they differ."""
+    """Return the cost of reading ``typed`` as ``word`` and whether a clear match allows it, or None for a mismatch."""
     if typed == word or word in get_synonyms(typed):
         return 0.0, True
     if extract_digits(word) and extract_digits(typed) != extract_digits(word):
@@ -520,7 +520,7 @@ def compare_words(typed: str, word: str, may_be_unfinished: bool) -> Difference 
         return UNFINISHED_COST, is_long and len(typed) + 1 == len(word)
 
     if len(word) >= MIN_TYPO_LETTERS and is_one_typo_apart(typed, word):
-        # A change in a short stem, or of the first letter, can give another real name: Bergstraße and Burgstraße.
+        # Changing a short stem or the first letter can produce another real name, as with Bergstraße and Burgstraße.
         stem = strip_street_type(word)
         is_same_name = typed.startswith(stem) or (len(stem) >= MIN_CLEAR_TYPO_LETTERS and typed[0] == word[0])
         return TYPO_COST, is_long and is_same_name

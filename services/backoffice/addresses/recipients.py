@@ -28,9 +28,9 @@ from services.backoffice.addresses.words import to_terms
 
 
 class Recipients:
-    """The stops of a client's ``jobs``, which come newest first.
+    """The past stops in a client's ``jobs``, which must be ordered newest first.
 
-    Cancelled jobs and failed stops are left out, because their address may be wrong.
+    Cancelled jobs and failed stops are excluded, because their addresses may be wrong.
     """
 
     def __init__(self, jobs: Iterable[job_pb.Job]) -> None:
@@ -44,7 +44,7 @@ class Recipients:
                     self._stops.setdefault(key, stop)
 
     def search(self, text: str) -> list[job_service_pb.Address]:
-        """Return the recipients whose name and address match all typed words: as prefixes, or exactly for numbers."""
+        """Return the recipients whose name and address match every query word, by prefix (numbers match exactly)."""
         typed_words = to_terms(text)
         if not typed_words:
             return []
@@ -66,7 +66,7 @@ class Recipients:
         return list(addresses.values())
 
     def move_to_pin(self, match: Match) -> Match:
-        """Return the match at the corrected position of an earlier stop at its address, or else unchanged."""
+        """Move the match to the corrected pin of an earlier stop at the same address, if there is one."""
         candidate = match.candidate
         for stop in self.find_stops_at(candidate):
             point = to_point(stop.place.position)
@@ -76,9 +76,9 @@ class Recipients:
         return match
 
     def recall(self, text: str, contact_name: str, matches: Sequence[Match]) -> Match | None:
-        """Resolve a text from earlier stops: by the recipient's name, or else by label. None if unknown or ambiguous.
+        """Resolve an address from earlier stops, by recipient name and then by label. None if unknown or ambiguous.
 
-        The import page adds the text in brackets to the label of a place that the user has chosen for it.
+        When a user picks a place for an address on the import page, the address is appended to its label in brackets.
         """
         name = to_terms(contact_name)
         earlier_matches = self._recall_by_name(name, matches) or self._recall_by_label(name, text)
@@ -90,7 +90,7 @@ class Recipients:
         return first if is_one_place else None
 
     def _recall_by_name(self, name: list[str], matches: Sequence[Match]) -> list[Match]:
-        """Return the fitting matches at which this recipient has had a stop."""
+        """Return the matches that fit the query and have an earlier stop for this recipient."""
         return [
             self.move_to_pin(match)
             for match in matches
@@ -99,7 +99,7 @@ class Recipients:
         ]
 
     def _recall_by_label(self, name: list[str], text: str) -> list[Match]:
-        """Return the exact places that have the text as their label, and this recipient or none."""
+        """Return earlier stops with this label and an exact position, whose recipient is either ``name`` or blank."""
         matches = []
         for stop in self._stops.values():
             label = stop.place.label
@@ -111,7 +111,7 @@ class Recipients:
         return matches
 
     def find_stops_at(self, candidate: Candidate) -> list[job_pb.JobStop]:
-        """Return the stops near a house or place whose labels name it, in any spelling."""
+        """Return the stops that are near a house or place and whose labels match it, in any spelling."""
         target = replace(candidate, kind=HOUSE) if candidate.house_number else candidate
         if target.kind not in (HOUSE, PLACE):
             return []

@@ -9,9 +9,9 @@ from functools import cache
 from anyascii import anyascii
 from rapidfuzz.distance import OSA
 
-# The most words of a text that count.
+# Words beyond this limit are ignored.
 MAX_WORDS = 24
-# The most letters of a word that count.
+# Words are truncated to this many letters.
 MAX_LETTERS = 60
 
 # Each abbreviation, and the words that it stands for.
@@ -68,11 +68,11 @@ _OTHER_WORDS = {
     "sw": "southwest",
 }
 STREET_TYPES = frozenset(" ".join([*_STREET_TYPES, *_STREET_TYPES.values()]).split())
-# Words that people leave out or add at will.
+# Words that people freely add or omit.
 _FILLERS = "d de del dels della der des di do du el els i in l la las le les los no nr num of the y"
 FILLERS = frozenset(_FILLERS.split())
 
-# Letters that Unicode does not split into a letter and an accent. The dot of the Catalan l·l divides no word.
+# Letters that Unicode does not decompose into a base and an accent. The dot in the Catalan l·l is not a word boundary.
 _PLAIN = str.maketrans({"ø": "o", "ł": "l", "đ": "d", "ı": "i", "æ": "ae", "œ": "oe", "·": None, "’": "'"})
 _REWRITES = (
     (re.compile(r"'s\b"), "s"),
@@ -88,20 +88,20 @@ _ADDRESS_REWRITES = (
     (re.compile(r"\b([a-z]{1,2}\d[a-z\d]?) (\d[a-z]{2})\b"), r"\1\2"),  # CB1 2AB
     (re.compile(r"\bad (?=\d00\b)"), "ad"),  # AD 500
 )
-# The country before a postcode (D-01067, FL 9495 Triesen), the end of a ZIP+4 code, and the sign before a house number.
+# Matches a postcode's country prefix (D-01067, FL 9495 Triesen), a ZIP+4 suffix, and the n° before a house number.
 _IGNORED = re.compile(
     r"\b[A-Za-z]{1,2}-(?=\d{4})|^[A-Z]{2} ?(?=\d{4,5},? )|\b(?i:fl) ?(?=\d{4}\b)|(?<=\b\d{5})-\d{4}\b|\b[nN]°"
 )
-# The type of street at the end of a compound.
+# The street type at the end of a compound word.
 _ENDING = re.compile(r"(?<=..)(strasse|straat|gasse|platz|allee|weg|ring|damm|ufer|laan)\Z")
 # 01067, AD500, 1012AB or CB12AB.
 _POSTCODE = re.compile(r"\d{4,7}(?:[a-z]{2})?|[a-z]{1,2}(?:\d{3,}|\d\w?\d[a-z]{2})")
-# The most words that people write for one compound.
+# The maximum number of separate words that can form one compound.
 MAX_COMPOUND_WORDS = 4
 
 
 def split_words(text: str) -> list[str]:
-    """Return the words of a text, in lower case and without accents. They have only letters and digits."""
+    """Split a string into lower-case alphanumeric words, with accents removed."""
     plain = unicodedata.normalize("NFKD", text).casefold()
     if not plain.isascii():
         plain = "".join(letter for letter in plain.translate(_PLAIN) if unicodedata.category(letter)[0] != "M")
@@ -112,9 +112,9 @@ def split_words(text: str) -> list[str]:
 
 
 def to_terms(text: str) -> list[str]:
-    """Return the words of an address in the form in which the index and all comparisons have them: in ASCII.
+    """Split an address into the normalised ASCII terms that the index and all comparisons use.
 
-    If you change this form, raise ``index.TERMS_VERSION``.
+    If you change the normalisation, increment ``index.TERMS_VERSION``.
     """
     words = split_words(_IGNORED.sub(" ", text))
     plain = anyascii(" ".join(words)).lower().replace("'", "")
@@ -124,7 +124,7 @@ def to_terms(text: str) -> list[str]:
 
 
 def find_compounds(terms: list[str]) -> dict[str, slice]:
-    """Return the words that neighbouring terms make, such as "goethestrasse" for Goethe Str., each with its terms."""
+    """Map each compound of adjacent terms, such as "goethestrasse" for Goethe Str., to its slice of ``terms``."""
     spans = {}
     for start in range(len(terms)):
         for last in range(start + 1, min(start + MAX_COMPOUND_WORDS, len(terms))):
@@ -137,17 +137,17 @@ def find_compounds(terms: list[str]) -> dict[str, slice]:
 
 
 def strip_street_type(term: str) -> str:
-    """Return a term without the type of street at its end."""
+    """Remove a street type suffix, such as "strasse", from a term."""
     return _ENDING.sub("", term)
 
 
 def find_postcodes(terms: list[str]) -> set[str]:
-    """Return the terms that can be a postcode."""
+    """Return the terms that look like postcodes."""
     return {term for term in terms if _POSTCODE.fullmatch(term)}
 
 
 def join_words(words: list[str]) -> str:
-    """Return words as one word, which is the same wherever people put the spaces."""
+    """Concatenate words, so that comparisons ignore differences in spacing."""
     return "".join(words)[:MAX_LETTERS]
 
 
@@ -177,5 +177,5 @@ def _build_synonyms() -> dict[str, frozenset[str]]:
 
 
 def is_one_typo_apart(word: str, other: str) -> bool:
-    """Return whether two different words differ by a missing, added or wrong letter, or by two swapped letters."""
+    """Return whether two words differ by at most one missing, extra or wrong letter, or one transposition."""
     return OSA.distance(word, other, score_cutoff=1) <= 1

@@ -27,5 +27,5 @@ def _get_environment() -> Environment:
 
 
 def render_html(document: Document) -> str:
-    """Return a document as an HTML page."""
+    """Render a document as an HTML page."""
     return _get_environment().get_template("document.html").render(document=document, style=STYLE)

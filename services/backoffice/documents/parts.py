@@ -18,24 +18,24 @@ class Text:
 
 @dataclass(frozen=True, slots=True)
 class Alert:
-    """A paragraph that changes the meaning of the figures near it."""
+    """A highlighted warning that affects how nearby figures should be read."""
 
     text: str
 
 
 @dataclass(frozen=True, slots=True)
 class Bullets:
-    """A list of sentences."""
+    """A bulleted list."""
 
     items: Sequence[str]
 
 
 @dataclass(frozen=True, slots=True)
 class Blank:
-    """A space that a person fills in.
+    """A blank field for a person to fill in.
 
     Attributes:
-        label: Who must write.
+        label: Who must fill it in.
         text: What they must write.
     """
 
@@ -45,7 +45,7 @@ class Blank:
 
 @dataclass(frozen=True, slots=True)
 class Tiles:
-    """The main figures, as pairs of a label and a value."""
+    """Key figures, as (label, value) pairs."""
 
     figures: Sequence[tuple[str, str]]
 
@@ -56,7 +56,7 @@ class TableBlock:
 
     Attributes:
         head: The column headings.
-        words: The indices of the columns that hold text. The others hold numbers, and are aligned right.
+        words: The indices of the text columns. The other columns are numeric and right-aligned.
     """
 
     title: str
@@ -67,7 +67,7 @@ class TableBlock:
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """A bar whose length is the sum of its values, and the text beside it."""
+    """A labelled bar whose length is the sum of its values. ``text`` is shown next to the bar."""
 
     label: str
     values: Sequence[float]
@@ -92,7 +92,7 @@ Block = Text | Alert | Bullets | Blank | Tiles | TableBlock | Bars
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """Blocks under a heading."""
+    """A heading and the blocks below it."""
 
     title: str
     blocks: Sequence[Block]
@@ -100,12 +100,12 @@ class Section:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Document:
-    """A whole document.
+    """A complete document.
 
     Attributes:
-        language: The code of its language.
-        alert: A short warning that every printed page repeats.
-        keywords: Metadata for programs.
+        language: The language code.
+        alert: A short warning that is repeated on every printed page.
+        keywords: Machine-readable metadata.
     """
 
     language: str

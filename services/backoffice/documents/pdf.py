@@ -22,11 +22,11 @@ from reportlab.platypus import CondPageBreak, Flowable, LongTable, Paragraph, Si
 from dispatcher.languages import CODES
 from services.backoffice.documents.parts import Alert, Bars, Blank, Block, Bullets, Document, TableBlock, Text, Tiles
 
-# These fonts come with ReportLab. Embedded, they look the same in every viewer.
+# These fonts ship with ReportLab. They are embedded, so they look the same in every viewer.
 _PLAIN = "Vera"
 _BOLD = "VeraBd"
 
-# In points. A frame has a padding of 6 on each side.
+# Dimensions are in points. ReportLab's frames add 6 points of padding on each side.
 _MARGIN = 42
 _WIDTH = A4[0] - 2 * _MARGIN - 12
 _CELL_SIZE = 7.5
@@ -39,7 +39,7 @@ _QUIET = "#55606e"
 _CARD = "#f1f3f5"
 _ACCENT = "#0f5fa8"
 
-# The range of all cells of a table.
+# The cell range that covers an entire table.
 _ALL_CELLS = (0, 0), (-1, -1)
 _PADDING = (
     ("LEFTPADDING", *_ALL_CELLS, _CELL_PADDING),
@@ -50,7 +50,7 @@ _PADDING = (
 
 
 def render_pdf(document: Document) -> bytes:
-    """Return the file. Each page has its number, the subtitle, and the document's alert."""
+    """Render a document as a PDF, with the title, subtitle, page number and alert on every page."""
     story = [_paragraph(document.title, _BOLD, 20), _paragraph(document.subtitle, _PLAIN, 9)]
     for section in document.sections:
         story += [CondPageBreak(130), _paragraph(section.title, _BOLD, 13, spaceBefore=16)]
@@ -76,7 +76,7 @@ def render_pdf(document: Document) -> bytes:
 
 @cache
 def _load_glyphs() -> frozenset[str]:
-    """Register the fonts, and return the characters that they have."""
+    """Register the fonts and return the characters that they support."""
     fonts = [TTFont(name, f"{name}.ttf") for name in (_PLAIN, _BOLD)]
     for font in fonts:
         registerFont(font)
@@ -84,7 +84,7 @@ def _load_glyphs() -> frozenset[str]:
 
 
 def _to_drawable(text: str) -> str:
-    """Replace the characters that the fonts lack.
+    """Replace characters that the fonts do not support.
 
     "₹12" becomes "INR 12", and the narrow spaces in French numbers become no-break spaces.
     """
@@ -152,7 +152,7 @@ def _draw_tiles(tiles: Tiles) -> Table:
         [_paragraph(value, _BOLD, 11, spaceAfter=1), _paragraph(label, _PLAIN, 7.5, textColor=_QUIET)]
         for label, value in tiles.figures
     ]
-    # Four tiles in a row, or three where that fills the last row better.
+    # Use four tiles per row, or three if that fills the last row better.
     columns = min(len(cells), 3 if len(cells) in (5, 6, 9) else 4)
     rows = [cells[start : start + columns] for start in range(0, len(cells), columns)]
 
@@ -189,7 +189,7 @@ def _draw_bars(chart: Bars) -> Table:
 
 
 def _draw_table(table: TableBlock) -> LongTable:
-    """Fit a table to the page; its head and its texts wrap. Cells are strings, as paragraphs are ten times slower."""
+    """Fit a table to the page, wrapping headings and text. Cells are strings because paragraphs are 10 times slower."""
     head = [_to_drawable(name) for name in table.head]
     rows = [[_to_drawable(cell) for cell in row] for row in table.rows]
 
@@ -219,7 +219,7 @@ def _draw_table(table: TableBlock) -> LongTable:
 
 
 def _measure_column(name: str, cells: set[str], wraps: bool) -> tuple[float, float]:
-    """Return the minimum and the full width of a column, in points."""
+    """Return a column's minimum width and its width without wrapping, in points."""
 
     def measure(bold: Iterable[str], plain: Iterable[str]) -> float:
         widths = [stringWidth(text, _BOLD, _CELL_SIZE) for text in bold]
@@ -231,7 +231,7 @@ def _measure_column(name: str, cells: set[str], wraps: bool) -> tuple[float, flo
 
 
 def _allocate_widths(extents: list[tuple[float, float]]) -> list[float]:
-    """Share the page between columns. Narrow columns keep their full width, and the widest ones wrap."""
+    """Divide the page width between columns. Narrow columns keep their full width, and the widest ones wrap."""
     full_widths = [full_width for _, full_width in extents]
     spare = _WIDTH - sum(full_widths)
     if spare >= 0:

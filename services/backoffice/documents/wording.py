@@ -12,7 +12,7 @@ _MAX_NAME_LENGTH = 120
 
 
 class Wording:
-    """Formats for values that can be missing: None becomes a dash. Amounts are minor units of ``currency``."""
+    """Formats optional values, rendering None as a dash. Amounts are in minor units of ``currency``."""
 
     def __init__(self, language: Language, currency: str) -> None:
         self.language = language
@@ -29,15 +29,15 @@ class Wording:
         return UNKNOWN if share is None else self.language.percent(share, digits)
 
     def seconds(self, seconds: float | None) -> str:
-        """Format a duration."""
+        """Format a duration given in seconds."""
         return UNKNOWN if seconds is None else self.language.duration(seconds)
 
     def hours(self, hours: float | None) -> str:
-        """Format a duration that is given in hours."""
+        """Format a duration given in hours."""
         return self.seconds(None if hours is None else hours * 3600)
 
     def money(self, minor: float | None) -> str:
-        """Format an amount."""
+        """Format an amount given in minor units."""
         if minor is None:
             return UNKNOWN
 
@@ -46,6 +46,6 @@ class Wording:
 
 
 def to_printable(name: str) -> str:
-    """Return a name from a policy file, shortened if necessary, and without control characters."""
+    """Strip control characters from a name in a policy file, and truncate it if it is too long."""
     text = "".join(filter(str.isprintable, name))
     return text if len(text) <= _MAX_NAME_LENGTH else text[:_MAX_NAME_LENGTH] + "…"

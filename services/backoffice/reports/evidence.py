@@ -44,7 +44,7 @@ from gig.v1 import types_pb2 as types_pb
 from services.backoffice.reports.request import Request
 
 DAY = timedelta(days=1)
-# A courier's pay under two policies is compared only if they were online for this long under each.
+# A courier's pay under two policies is compared only if they were online for at least this long under each.
 MIN_COMPARED_US = HOUR_US // 2
 Weeks = dict[int, Counter[str]]
 
@@ -56,17 +56,17 @@ class Person:
     """A courier's work in the period.
 
     Attributes:
-        first_day: The first day online on the whole log.
-        last_day: The last day online in the period.
-        weeks: The number of calendar weeks with time online.
+        first_day: The courier's first day online in the entire log.
+        last_day: Their last day online in the period.
+        weeks: The number of calendar weeks in which they were online.
         days: The number of days online ("any"), and of days with at least 8, 10 and 12 hours ("8", "10", "12").
-        vehicle, stars: As on the last day. ``stars`` is None without a rating.
-        status: The employment status. Empty if not stated.
-        work: The sums of ``_sum_work`` under each policy, by index in ``Evidence.stretches``.
-        by_week: The same sums by the ordinal of each week's Monday. Weeks that lie partly outside the period count
-            only if the courier worked in no whole week.
-        pairs: The work before and after a change of policy, by the index of the new stretch. Only if the courier was
-            online for long enough under both policies.
+        vehicle, stars: The values on the last day. ``stars`` is None if the courier has no ratings.
+        status: The employment status, or empty if it is not stated.
+        work: The ``_sum_work`` totals under each policy, keyed by index into ``Evidence.stretches``.
+        by_week: The same totals, keyed by the ordinal of each week's Monday. Weeks that are partly outside the period
+            are included only if the courier did not work in any full week.
+        pairs: The work before and after each policy change, keyed by the new stretch's index. Present only if the
+            courier was online for long enough under both policies.
     """
 
     first_day: date
@@ -81,18 +81,18 @@ class Person:
     pairs: dict[int, tuple[Totals, Totals]] = field(default_factory=dict)
 
     def total(self, name: str) -> int:
-        """Return one sum of the work under all policies."""
+        """Return one work total, summed over all policies."""
         return sum(work[name] for work in self.work.values())
 
 
 @dataclass(frozen=True, slots=True)
 class Stretch:
-    """The part of the period under one policy.
+    """The part of the period during which one policy was in force.
 
     Attributes:
         start_us: When the policy took effect, in Unix microseconds.
-        replaces: The policy before it, if the change lies in the period.
-        counts: The market's sums, with keys such as "pay/base".
+        replaces: The previous policy, if the change happened during the period.
+        counts: The market's totals, with keys such as "pay/base".
     """
 
     policy: policy_pb.Policy
@@ -103,19 +103,19 @@ class Stretch:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
-    """The inputs of all figures.
+    """The data from which all of a report's figures are computed.
 
     Attributes:
         start_us, end_us: The part of the period that the log covers.
-        events: The sequences of the period's first and last event, or None if it has no events.
+        events: The sequence numbers of the period's first and last events, or None if it has no events.
         people: The couriers who were online in the period.
-        announced: A policy that was still to take effect.
-        open_us: The time online in shifts whose end the report has not read.
-        people_behind: The number of people whose pay was held ("held"), who got replies to contests ("replies"), and
-            who gave opinions in reviews ("reviews"). Public reports withhold the sums that describe too few people.
-        names: The operator and the contact person in the last policy on the log. They are not part of the hash.
-        is_mixed: Whether some couriers are paid by the hour and others by the job, at the end of the period.
-        is_simulated: Whether a replay or a demo wrote the log.
+        announced: A policy that had been announced but had not yet taken effect.
+        open_us: The online time in shifts that were still open at the last event processed.
+        people_behind: How many people had pay held ("held"), received a reply to a contest ("replies") or gave an
+            opinion in a review ("reviews"). Public reports withhold totals that cover too few people.
+        names: The operator and contact person in the log's latest policy. They are excluded from the digest.
+        is_mixed: Whether, at the end of the period, some couriers are paid by the hour and others by the job.
+        is_simulated: Whether the log comes from a replay or a demo.
     """
 
     market_id: str
@@ -147,18 +147,18 @@ class Evidence:
 
     @property
     def days(self) -> tuple[date, date]:
-        """The first and the last day that the log covers."""
+        """The first and last days of the period that the log covers."""
         return to_local_day(self.start_us, self.zone), to_local_day(max(self.end_us - 1, self.start_us), self.zone)
 
     def counts(self) -> Counter[str]:
-        """Return the market's sums under all policies."""
+        """Return the market's totals, summed over all policies."""
         counts = Counter[str]()
         for stretch in self.stretches:
             counts.update(stretch.counts)
         return counts
 
     def digest(self) -> str:
-        """Return the SHA-256 of the period, the people, the sums and the policies, in hexadecimal."""
+        """Return the SHA-256 hex digest of the period, people, totals and policies."""
         people = [[getattr(person, name) for name in Person.__slots__] for person in self.people]
         stretches = [
             (_to_hex(stretch.policy), stretch.start_us, _to_hex(stretch.replaces), _drop_zeros(stretch.counts))
@@ -181,12 +181,12 @@ def _to_hex(policy: policy_pb.Policy | None) -> str:
     return "" if policy is None else policy.SerializeToString(deterministic=True).hex()
 
 
-# --- Collecting it
+# --- Collection
 
 
 @dataclass(frozen=True, slots=True)
 class _Slice:
-    """A courier's work between two cuts: its stretch, its week, and the record's time online before and after it."""
+    """A courier's work between two cuts: the stretch, the week, and their cumulative online time at each cut."""
 
     index: int
     monday: int
@@ -196,7 +196,7 @@ class _Slice:
 
 @dataclass(slots=True)
 class _TrackedCourier:
-    """A person, the record that the measures keep of them, its sums at the last cut, and its slices in the period."""
+    """A person, their record in the measures, its totals at the last cut, and their slices in the period."""
 
     person: Person
     record: CourierRecord
@@ -206,14 +206,14 @@ class _TrackedCourier:
 
 
 class Collector:
-    """Applies the events of a log in order, and then returns the evidence of a request."""
+    """Builds the evidence for a report request by applying a log's events in order."""
 
     def __init__(self, request: Request) -> None:
         self.request = request
         self._measures = Measures()
         self._records = self._measures.records
 
-        # The market's accumulators include clients. These two get only the events about couriers.
+        # The market's own accumulators include clients, so these two receive only the events about couriers.
         self._contests = Contests()
         self._standing = Standing()
         self._tallies: Counter[str] = Counter()
@@ -238,15 +238,15 @@ class Collector:
         self._read_until_us = 0
         self._events: tuple[int, int] | None = None
         self.last_event = 0
-        # The log's hash tree. A caller that skips events must replace it by the tree of the whole log.
+        # The log's hash tree. A caller that skips events must replace it with the tree for the entire log.
         self.tree = LogTree()
 
     def resume(self, measures: Measures, milestones: Iterable[events_pb.Event]) -> None:
         """Start from a snapshot, instead of applying all earlier events.
 
         Args:
-            measures: The market's measures on a day before the period.
-            milestones: The events that ``measures.records.milestones`` lists.
+            measures: The market's measures as of some day before the period.
+            milestones: The events listed in ``measures.records.milestones``.
         """
         for event in milestones:
             if event.HasField("courier_online"):
@@ -267,11 +267,11 @@ class Collector:
 
     @property
     def has_period(self) -> bool:
-        """Whether the period and its pay are complete. Of later events, only the milestones and the last matter."""
+        """Whether the period and its top-ups have been read. After that, only milestones and the last event matter."""
         return self._is_over and bool(self._stretches) and self._log_end_us > self._read_until_us
 
     def apply(self, event: events_pb.Event) -> None:
-        """Apply the next event. Events after the request's last one have no effect."""
+        """Apply the next event, ignoring any after the request's ``last_event``."""
         if self.request.last_event is not None and event.sequence > self.request.last_event:
             return
 
@@ -304,7 +304,7 @@ class Collector:
         self._note(event)
 
     def finish(self) -> Evidence:
-        """Return the evidence. Call it only once. Raises WrongState if the log has no part of the period."""
+        """Return the evidence, or raise WrongState if the log does not overlap the period. Call this only once."""
         since = self.request.since
         until = self.request.until
         zone = self._records.policy.zone
@@ -375,8 +375,8 @@ class Collector:
                 _add_day(tracked.person, tracked.record, self._day, online_us)
 
     def _cut(self, at_us: int) -> list[_TrackedCourier]:
-        """Add the changes since the last cut, if they lie in the period. Return the recently active couriers."""
-        # List them before advancing: at the end of a week, the measures forget couriers who have long been offline.
+        """Record the changes since the last cut if they are in the period, and return the recently active couriers."""
+        # List couriers before advancing, because the measures evict long-inactive ones at the end of each week.
         recent = [self._couriers[courier_id] for courier_id in self._records.couriers]
         if not self._stretches:
             return recent
@@ -411,7 +411,7 @@ class Collector:
         return recent
 
     def _sum_market(self) -> Counter[str]:
-        """Return the market's sums since the log began."""
+        """Return the market's cumulative totals since the start of the log."""
         measures = self._measures
         money = self._records.money
         reviews = measures[MeaningfulReviews]
@@ -437,7 +437,7 @@ class Collector:
     # --- Top-ups
 
     def _apply_after_period(self, event: events_pb.Event) -> None:
-        """Follow the log until a day after the end of the shifts and the pay period that can still get a top-up."""
+        """Keep measuring until a day after the last shift or pay period that could still receive a top-up ends."""
         records = self._records
         settled = {floor.settled for stretch in self._stretches for floor in stretch.policy.floors}
         pay_period = self._stretches[-1].policy.pay_period
@@ -448,14 +448,14 @@ class Collector:
         if awaits_shift or awaits_pay_day:
             self._read_until_us = self._log_end_us + DAY_US
 
-        # The period keeps its time zone, and a floor that a later policy adds pays nothing for it.
+        # Ignore later policies, so that they cannot change the period's time zone or add a pay floor to it.
         if self.has_period or event.HasField("policy_set"):
             return
         if floors.PAY_PERIOD in settled or not event.HasField("period_settled"):
             self._measure(event)
 
     def _measure(self, event: events_pb.Event) -> None:
-        """Apply an event to the measures, and divide its top-up."""
+        """Apply an event to the measures, and distribute its top-up, if any."""
         ends_shift = event.HasField("courier_offline")
         body = event.courier_offline if ends_shift else event.period_settled
         tracked = self._couriers.get(body.courier_id)
@@ -469,7 +469,7 @@ class Collector:
         self._divide_top_up(tracked, amount, start.online_us)
 
     def _divide_top_up(self, tracked: _TrackedCourier, amount: int, start_us: int) -> None:
-        """Give earlier cuts their part of a top-up, which pays for the record's time online beyond ``start_us``."""
+        """Distribute a top-up across earlier cuts. It covers the cumulative online time beyond ``start_us``."""
         covered_us = tracked.record.totals().online_us - start_us
         if not amount or covered_us <= 0:
             return
@@ -482,7 +482,7 @@ class Collector:
             for work in works:
                 work.update({"pay/top_up": part, "earned": part})
 
-        # The next cut then finds only the rest.
+        # Mark this share as counted, so that the next cut picks up only the remainder.
         add(compute_part(tracked.counted["online_us"]), self._last_counts, tracked.counted)
 
         person = tracked.person
@@ -490,7 +490,7 @@ class Collector:
             if part := compute_part(piece.after_us) - compute_part(piece.before_us):
                 add(part, self._stretches[piece.index].counts, person.work[piece.index], person.by_week[piece.monday])
 
-    # --- What the measures do not count
+    # --- Totals that the measures do not track
 
     def _note(self, event: events_pb.Event) -> None:
         tallies = self._tallies
@@ -548,7 +548,7 @@ class Collector:
         else:
             self._stretches = [Stretch(policy, now_us, None)]
 
-        if to_local_day(now_us, self._records.policy.zone) != self._day:  # in a new time zone
+        if to_local_day(now_us, self._records.policy.zone) != self._day:  # the time zone has changed
             self._end_day(now_us)
         self._begin_day(now_us)
 
@@ -561,7 +561,7 @@ class Collector:
             self._couriers[courier_id] = _TrackedCourier(person, record)
 
     def _set_status(self, profile: people_pb.Profile) -> None:
-        """Keep the status at the end of the period. Without one, keep the first that is stated later."""
+        """Record the employment status as of the end of the period, falling back to the first one stated later."""
         if self._is_over and self._statuses.get(profile.person_id):
             return
 
@@ -574,7 +574,7 @@ def _subtract(before: Counter[str], after: Counter[str]) -> dict[str, int]:
 
 
 def _sum_work(courier: CourierRecord) -> Counter[str]:
-    """Return the sums of a record: microseconds, minor units and counts. ``earned`` has no tips."""
+    """Return a record's totals, in microseconds, minor units or counts. ``earned`` excludes tips."""
     totals = courier.totals()
     sums = Counter(online_us=totals.online_us, engaged_us=totals.engaged_us, earned=totals.earned)
     sums.update(offers=courier.offers_made, jobs=courier.jobs_done, corrected_us=courier.corrected_us)
@@ -585,7 +585,7 @@ def _sum_work(courier: CourierRecord) -> Counter[str]:
 
 
 def _select_whole_weeks(weeks: Weeks, start_us: int, end_us: int, zone: ZoneInfo) -> Weeks:
-    """Return the weeks that lie wholly between two times, or all weeks if none of these has time online."""
+    """Return the weeks that are entirely within the range, or all weeks if none of those has any online time."""
 
     def is_whole(monday: int) -> bool:
         first_us = day_start_us(date.fromordinal(monday), zone)
@@ -614,8 +614,8 @@ def _add_day(person: Person, record: CourierRecord, day: date, online_us: int) -
 def _compare_with_alternative(reason: offer_pb.OfferReason, policy: policy_pb.Policy) -> Counter[str]:
     """Return counts that compare an offer's courier with the best courier who did not get the offer.
 
-    "gap/TERM" is the absolute difference of a cost term between the two. "decisive/TERM" is 1 if their order by cost
-    would be the opposite without this term.
+    "gap/TERM" is the absolute difference between the two couriers in one cost term. "decisive/TERM" is 1 if removing
+    that term would reverse their ranking.
     """
     counts = Counter[str]()
     if reason.couriers_considered:
@@ -640,7 +640,7 @@ def _compare_with_alternative(reason: offer_pb.OfferReason, policy: policy_pb.Po
 
 
 def _sum_outcome(review: transparency_pb.Review, now_us: int) -> dict[str, int]:
-    """Return the sums of a decided review: the time to reply to a contest, or the held pay that it released."""
+    """Return a decided review's totals: a contest's reply time and compensation, or held pay released or refused."""
     if review.kind == CONTEST:
         late = now_us > timestamp_us(review.answer_by_time)
         took_us = now_us - timestamp_us(review.open_time)

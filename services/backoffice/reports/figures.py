@@ -24,7 +24,7 @@ from dispatcher.pricing.terms import get_policy_weights
 from matching.terms import COST_TERMS
 from services.backoffice.reports.evidence import Evidence, Person, Stretch
 
-# The Directive defines neither levels of activity nor regular work, so these limits are ours.
+# The Directive does not define activity levels or regular work, so these thresholds are our own.
 WEEKLY_HOURS = (10, 20, 35)
 REGULAR_WEEKS = 4
 GOOD_STARS = 4.5
@@ -36,12 +36,12 @@ People = Sequence[Person]
 
 
 def is_small(evidence: Evidence) -> bool:
-    """Return whether fewer than ten people completed a job in the period, so that totals can reveal a person's pay."""
+    """Return whether fewer than ten people completed a job, in which case totals could reveal an individual's pay."""
     return sum(person.total("jobs") > 0 for person in evidence.people) < MIN_GROUP
 
 
 def _compute_weekly_mean(people: People, *names: str) -> float:
-    """Return the mean of some sums over the weeks in which people were online."""
+    """Return the combined value of the named totals, averaged over the weeks in which each person was online."""
     weeks = [work for person in people for work in person.by_week.values()]
     total = sum(work[name] for work in weeks for name in names)
     weeks_online = sum(work["online_us"] > 0 for work in weeks)
@@ -60,7 +60,7 @@ def _label_score(person: Person) -> str:
     return "high_score" if person.stars >= GOOD_STARS else "low_score"
 
 
-# The label of a person's group, for each way to divide people.
+# The ways to group people, each with a function that returns a person's group label.
 DIVISIONS: dict[str, Callable[[Person], str]] = {
     "activity": _label_activity,
     "regularity": lambda person: "regular" if person.weeks >= REGULAR_WEEKS else "occasional",
@@ -71,10 +71,10 @@ DIVISIONS: dict[str, Callable[[Person], str]] = {
 
 
 def group_people(people: People, get_label: Callable[[Person], str]) -> list[tuple[list[str], People]]:
-    """Return groups of ten or more people, each with its labels. Return none for fewer than ten people.
+    """Partition people into labelled groups of at least ten, or return an empty list if there are fewer than ten.
 
-    While a group is too small, the two smallest are joined. So every person is in a group, and subtracting groups from
-    the total reveals nothing.
+    The two smallest groups are merged until none is too small. Everyone therefore belongs to a group, so subtracting
+    the groups from the total reveals nothing.
     """
     if len(people) < MIN_GROUP:
         return []
@@ -95,12 +95,12 @@ def group_people(people: People, get_label: Callable[[Person], str]) -> list[tup
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
-    """The work of some people. Rates are ratios of the group's sums.
+    """Work statistics for a group of people. Rates are ratios of the group's totals.
 
     Attributes:
-        income: With tips.
-        mean_days: From a person's first day on the log to their last day in the period.
-        weekly_hours, weekly_income: Count only the calendar weeks in which a person was online.
+        income: Earnings plus tips.
+        mean_days: The mean span from a person's first day in the log to their last day in the period.
+        weekly_hours, weekly_income: Means over the calendar weeks in which each person was online.
     """
 
     labels: list[str]
@@ -119,7 +119,7 @@ class Group:
 
 
 def _summarise_everyone(evidence: Evidence) -> Group:
-    """Return the figures of everyone, with late pay for people who were not online in the period."""
+    """Return the overall figures, including late payments to people who were not online in the period."""
     total = _summarise_group([], evidence.people)
     pay = Counter(_select_family(evidence.counts(), "pay"))
     income = pay.total()
@@ -165,7 +165,7 @@ def _sum_unpaid_hours(people: People) -> dict[str, float]:
 
 
 def _select_family(counts: Counter[str], family: str) -> dict[str, int]:
-    """Return the non-zero counts with keys "FAMILY/NAME" by NAME, in descending order."""
+    """Return the non-zero "FAMILY/NAME" counts, keyed by NAME, largest first."""
     prefix = f"{family}/"
     members = {name.removeprefix(prefix): count for name, count in counts.items() if name.startswith(prefix) and count}
     return dict(sorted(members.items(), key=lambda member: (-member[1], member[0])))
@@ -200,11 +200,11 @@ def _pool_pay(evidence: Evidence) -> dict[str, int]:
 
 @dataclass(frozen=True, slots=True)
 class Term:
-    """The importance of a cost term, in comparisons of the chosen courier with the best other one.
+    """A cost term's importance when the chosen courier is compared with the best alternative.
 
     Attributes:
-        share: Its part of the absolute differences in all terms.
-        decisive: The share of the comparisons whose order it reversed.
+        share: The term's share of the absolute differences across all terms.
+        decisive: The share of comparisons in which the term reversed the ranking.
     """
 
     name: str
@@ -214,13 +214,13 @@ class Term:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Notice:
-    """The offers since the rules for matching last changed, and the pay of the whole period.
+    """The notice's figures: offers since the matching rules last changed, and pay for the whole period.
 
     Attributes:
-        compared: The offers with a second courier and a choice by costs.
-        cheapest_passed_over: Those of them whose cheapest courier got no offer of this job.
-        filters: Couriers left out, by eligibility filter.
-        pay: By line.
+        compared: The number of offers that were decided by cost and had an alternative courier.
+        cheapest_passed_over: How many of those were for a job that was not offered to the lowest-cost courier.
+        filters: The number of excluded couriers, by eligibility filter.
+        pay: The total for each pay line.
     """
 
     offers: int
@@ -232,7 +232,7 @@ class Notice:
 
 
 def compute_notice(evidence: Evidence) -> Notice:
-    """Return the figures of the notice. They are empty if they would describe fewer than ten people."""
+    """Compute the notice's figures, leaving out any that would describe fewer than ten people."""
     stretches = evidence.stretches
     weights = get_policy_weights(evidence.policy, evidence.last_day)
     rules = [(stretch.policy.matching, get_policy_weights(stretch.policy, evidence.last_day)) for stretch in stretches]
@@ -248,7 +248,7 @@ def compute_notice(evidence: Evidence) -> Notice:
         for stretch in stretches[first:]:
             counts.update(stretch.counts)
 
-    # An upgraded log can have offers with terms that rounds no longer use.
+    # Offers in an upgraded log may contain cost terms that are no longer used.
     gaps = {name: gap for name, gap in _select_family(counts, "gap").items() if name in COST_TERMS}
     compared = counts["rounds/compared"]
     if gaps:
@@ -271,7 +271,7 @@ def compute_notice(evidence: Evidence) -> Notice:
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """The hourly earnings of the people who were online for an hour or more."""
+    """The distribution of hourly earnings among people who were online for at least an hour."""
 
     people: int
     lower_quartile: float
@@ -282,7 +282,7 @@ class Spread:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Effect:
-    """The hourly earnings of a whole group before and after a change of policy. Empty ``labels`` mean everyone."""
+    """A group's hourly earnings before and after a policy change. ``labels`` is empty for the group of everyone."""
 
     labels: list[str]
     people: int
@@ -294,11 +294,11 @@ class Effect:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A change of policy.
+    """A policy change and its effects.
 
     Attributes:
-        parameters: Path, old and new value, except for the contact person.
-        effects: For all, then by group.
+        parameters: The path, old value and new value of each changed parameter, except the contact person.
+        effects: The effect on everyone, followed by the effect on each group.
     """
 
     version: int
@@ -309,9 +309,9 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class LongDays:
-    """The calendar days on which a person was online for ``hours`` or more, and the people who had such a day.
+    """The number of calendar days with at least ``hours`` online, and the number of people who had such a day.
 
-    ``shifts``: the ended shifts of this length, which can span midnight.
+    ``shifts`` counts the completed shifts of at least that length, which can span midnight.
     """
 
     hours: int
@@ -322,11 +322,11 @@ class LongDays:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evaluation:
-    """The effects of the system in the period.
+    """The evaluation's figures, which describe the system's effects during the period.
 
     Attributes:
-        counts: The market's sums, by family and name.
-        withheld: The families whose amounts, times and outcomes are left out, because they describe too few people.
+        counts: The market's totals, by family and name.
+        withheld: The families whose amounts, times and outcomes are omitted because they describe too few people.
     """
 
     total: Group
@@ -355,12 +355,12 @@ _FAMILIES = (
     "offers",
     "nudges",
 )
-# The endings of the keys that stay when their family is withheld.
+# Suffixes of the keys that are kept even if their family is withheld.
 _MERE_COUNTS = ("held/times", "replies/late", "/opened")
 
 
 def compute_evaluation(evidence: Evidence, public: bool) -> Evaluation:
-    """Return the figures of the evaluation. A ``public`` one has no amounts or rates of fewer than ten people."""
+    """Compute the evaluation's figures. If ``public``, omit amounts and rates that cover fewer than ten people."""
     people = evidence.people
     counts = evidence.counts()
 
@@ -448,7 +448,7 @@ def _evaluate_change(evidence: Evidence, index: int, stretch: Stretch) -> Change
 
 @dataclass(frozen=True, slots=True)
 class HeadCount:
-    """The number of people in a group. It has several labels if small groups were joined."""
+    """The number of people in a group, which has several labels if small groups were merged."""
 
     labels: list[str]
     people: int
@@ -456,7 +456,7 @@ class HeadCount:
 
 @dataclass(frozen=True, slots=True)
 class Authority:
-    """The people who worked in the period: their numbers, and the means of all and of each group."""
+    """The figures for authorities: head counts and means for the people who worked, overall and by group."""
 
     total: Group
     head_counts: dict[str, list[HeadCount]]
@@ -464,7 +464,7 @@ class Authority:
 
 
 def compute_authority(evidence: Evidence, public: bool) -> Authority:
-    """Return the figures of article 17. Head counts are exact, unless the document is ``public``."""
+    """Compute the figures for Article 17. Head counts for small groups are merged only if the report is ``public``."""
     people = evidence.people
     groups = _summarise_divisions(people, "activity", "status", "regularity")
 
@@ -480,5 +480,5 @@ def compute_authority(evidence: Evidence, public: bool) -> Authority:
 
 
 def to_local_time(evidence: Evidence, at_us: int) -> datetime:
-    """Return a market time on the local clock, in whole seconds."""
+    """Convert a market time to a local datetime, truncated to whole seconds."""
     return datetime.fromtimestamp(at_us // SECOND, evidence.zone)

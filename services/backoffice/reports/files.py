@@ -34,13 +34,13 @@ _DECIMALS = 6
 
 
 def format_file_name(report: Report, form: Format, language: str) -> str:
-    """Return a name such as "evaluation-2027-01-01-2027-06-30-fr.pdf"."""
+    """Return a file name such as "evaluation-2027-01-01-2027-06-30-fr.pdf"."""
     first, last = report.evidence.days
     return f"{report.request.kind}-{first}-{last}-{language}.{form}"
 
 
 def render_file(report: Report, form: Format, language: str) -> bytes:
-    """Return the content of a file. The same report always gives the same bytes."""
+    """Render a report in the given format and language. The output is byte-for-byte reproducible."""
     values = asdict(report.request) | {"language": language, "version": report.version}
     stamp = "".join(f",{name}={value}" for name, value in values.items() if value is not None)
     document = replace(build_document(report, language), keywords=f"gig-report{stamp}")
@@ -91,7 +91,7 @@ def _to_json(report: Report, document: Document) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class StampedFile:
-    """A file of a report, with the contents of its stamp."""
+    """A report file and the values parsed from its stamp."""
 
     content: bytes
     form: Format
@@ -101,7 +101,7 @@ class StampedFile:
 
 
 def read_stamp(content: bytes) -> StampedFile:
-    """Read the stamp of a file. Raises InvalidField if it has no valid one."""
+    """Parse a report file's stamp, raising InvalidField if it is missing or invalid."""
     values = {}
     if match := _STAMP.search(content):
         pairs = match[1].decode().removeprefix(",").split(",")
@@ -123,14 +123,14 @@ def read_stamp(content: bytes) -> StampedFile:
 
 
 def find_differences(file: StampedFile, report: Report, figures_only: bool = False) -> list[str]:
-    """Return a sentence for each difference between a file and the report of its request.
+    """Compare a file with the regenerated report, and return a message for each difference.
 
-    HTML and PDF must be equal byte for byte. JSON is compared value by value.
+    HTML and PDF files must match byte for byte. JSON is compared value by value.
 
     Args:
         file: The file to verify.
-        report: The report that the log gives for the file's request.
-        figures_only: Whether to compare JSON without its text and checkpoint.
+        report: The report regenerated from the log for the file's request.
+        figures_only: Whether to ignore the text and checkpoint when comparing JSON.
     """
     if report.request.last_event != file.request.last_event:
         return [f"the file covers {file.request.last_event} events, but the log has {report.request.last_event}"]

@@ -16,9 +16,9 @@ from services.backoffice.reports.evidence import Collector
 
 
 async def read_needed_events(collector: Collector, log: LogReader) -> AsyncIterator[events_pb.Event]:
-    """Resume a new collector from a snapshot, and yield the events that it still needs. Apply each before the next.
+    """Resume a new collector from a snapshot, and yield the events that it still needs.
 
-    The evidence is the same as from the whole log. The collector's request must have no last event.
+    Apply each event before fetching the next, and leave ``request.last_event`` unset. The result matches a full replay.
     """
     collector.tree = await build_whole_tree(log)
     if since := collector.request.since:
@@ -41,8 +41,8 @@ async def read_needed_events(collector: Collector, log: LogReader) -> AsyncItera
 
 
 async def _load_measures_before(log: LogReader, time_us: int) -> Measures:
-    """Return the measures of the last snapshot before a time, or those of an empty log if they cannot be used."""
+    """Return the measures from the last snapshot before a time, or empty measures if there is no usable snapshot."""
     measures = Measures.unpack(await log.database.fetchval(query("measures_before"), log.market_id, time_us))
-    if measures and measures.records.now_us < time_us:  # an idle server counts time beyond its last event
+    if measures and measures.records.now_us < time_us:  # an idle server's measures advance past its last event
         return measures
     return Measures()

@@ -14,13 +14,13 @@ from services.backoffice.reports.request import ReportKind, Request
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """Everything that a document shows.
+    """All the data needed to render a report.
 
     Attributes:
-        request: With the last event that was read.
-        figures: None if the document is public and they would describe fewer than ten people.
-        version: The version of the program.
-        checkpoint: The root hash of the log up to the last event, in base64.
+        request: The request, with ``last_event`` set to the last event that was read.
+        figures: The figures, or None if the report is public and they would describe fewer than ten people.
+        version: The gig-dispatch version.
+        checkpoint: The log's root hash at the last event, in base64.
     """
 
     request: Request
@@ -31,10 +31,10 @@ class Report:
 
 
 def finish_report(collector: Collector) -> Report:
-    """Return the report, after the collector has applied the log.
+    """Build the report from a collector that has finished applying the log.
 
     Raises:
-        WrongState: The log has no part of the period.
+        WrongState: The log does not overlap the period.
     """
     request = replace(collector.request, last_event=collector.last_event)
     evidence = collector.finish()

@@ -11,7 +11,7 @@ from gig.v1 import people_service_pb2 as people_pb
 
 
 class ReportKind(StrEnum):
-    """The documents of articles 9, 10 and 17."""
+    """The report types, corresponding to Articles 9, 10 and 17 of the Directive."""
 
     NOTICE = "notice"
     EVALUATION = "evaluation"
@@ -19,7 +19,7 @@ class ReportKind(StrEnum):
 
 
 class Status(StrEnum):
-    """The employment status of a person."""
+    """A person's employment status."""
 
     EMPLOYEE = "employee"
     SELF_EMPLOYED = "self-employed"
@@ -28,7 +28,7 @@ class Status(StrEnum):
 
     @property
     def label(self) -> str:
-        """The name of the status in the figures, as in the contract."""
+        """The status's label in the figures, which matches its name in the protobuf schema."""
         return self.name.lower()
 
 
@@ -37,13 +37,13 @@ check_same_members(Status, people_pb.EmploymentStatus)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """A document and its period.
+    """The parameters of a report.
 
     Attributes:
-        since, until: The first and the last day, in the market's time zone. None for as far as the log reaches.
-        status: The status of everyone whose profile has none.
-        public: Whether the document leaves out even those totals and head counts that describe fewer than ten people.
-        last_event: The sequence of the last event to read. None for the whole log.
+        since, until: The first and last days, in the market's time zone. None means the start or end of the log.
+        status: The default employment status, for people whose profile does not specify one.
+        public: Whether to also omit totals and head counts that describe fewer than ten people.
+        last_event: The sequence number of the last event to read, or None to read the whole log.
     """
 
     kind: ReportKind

@@ -30,22 +30,22 @@ _LANGUAGES = ("en", "fr", "de")
 
 
 def tidy(text: str) -> str:
-    """Return a text in lower case, with plain spaces and dashes, and without invisible marks."""
+    """Convert a string to lower case, normalise its whitespace and dashes, and remove invisible characters."""
     visible = "".join(letter for letter in unicodedata.normalize("NFC", text) if unicodedata.category(letter) != "Cf")
     return re.sub("[\u2010-\u2014\u2212]", "-", " ".join(visible.lower().split()))
 
 
 def require_one_meaning(meanings: set[T], column: str, expected: str, reason: str) -> T:
-    """Return the one meaning of a cell.
+    """Return a cell's only interpretation.
 
     Args:
-        meanings: The result of a parser.
-        column: The field that an error names.
-        expected: What to write instead, such as "a whole number".
-        reason: The code of an error.
+        meanings: The interpretations returned by a parser.
+        column: The field to report in an error.
+        expected: A description of valid input, such as "a whole number".
+        reason: The error's reason code.
 
     Raises:
-        InvalidField: The cell has no meaning, or several.
+        InvalidField: The cell is invalid or ambiguous.
     """
     if not meanings:
         raise InvalidField(column, f"must be {expected}", reason)
@@ -55,7 +55,7 @@ def require_one_meaning(meanings: set[T], column: str, expected: str, reason: st
 
 
 def get_zone_country(zone: ZoneInfo) -> str | None:
-    """Return the code of the country of a time zone, such as "DE"."""
+    """Return a time zone's country code, such as "DE", or None if it is unknown."""
     zone_name = get_global("zone_aliases").get(zone.key, zone.key)
     code: str = get_global("zone_territories").get(zone_name, "")
     return code if code in phonenumbers.SUPPORTED_REGIONS else None
@@ -64,7 +64,7 @@ def get_zone_country(zone: ZoneInfo) -> str | None:
 # --- Numbers
 
 _NUMBER = r"(?P<number>[0-9][0-9.,'’ ]{0,20}?)"
-# Thousands have their own separator, which is not the decimal sign.
+# Each notation pairs a thousands separator with the decimal separators that can accompany it.
 _NOTATIONS = [
     re.compile(rf"([0-9]+|[1-9][0-9]{{0,2}}(?:[{group}][0-9]{{3}})+)(?:[{point}]([0-9]+))?")
     for group, point in ((",", "."), (".", ","), (" ", ".,"), ("'’", ".,"))
@@ -79,7 +79,7 @@ GRAMS = {
 
 
 def _parse_number(text: str) -> set[Decimal]:
-    """Return the values of a number: "1.200" has two."""
+    """Return a number's possible values. For example, "1.200" is either 1.2 or 1200."""
     values = set()
     for notation in _NOTATIONS:
         if match := notation.fullmatch(text):
@@ -90,7 +90,7 @@ def _parse_number(text: str) -> set[Decimal]:
 
 
 def _to_integers(values: set[Decimal]) -> set[int]:
-    """Return the values as integers if all are whole and fit into 32 bits, and otherwise an empty set.
+    """Convert the values to integers, or return an empty set if any is fractional or does not fit in 32 bits.
 
     Dropping only the fractional values would silently read an ambiguous price such as "12.345" as 12,345.
     """
@@ -101,7 +101,7 @@ def _to_integers(values: set[Decimal]) -> set[int]:
 
 @cache
 def _build_currency_pattern(code: str) -> str:
-    """Return a pattern for the signs and names of a currency."""
+    """Return a regular expression that matches a currency's symbols and names."""
     signs = {code, SYMBOLS.get(code, code), *(get_currency_symbol(code, language) for language in _LANGUAGES)}
     signs |= {letter for letter in "".join(signs) if unicodedata.category(letter) == "Sc"}
     signs |= {get_currency_name(code, count, language) for count, language in product((1, 2), _LANGUAGES)}
@@ -109,7 +109,7 @@ def _build_currency_pattern(code: str) -> str:
 
 
 def parse_amount(text: str, currency_code: str) -> set[int]:
-    """Return the minor units of "12.50", "1.200,50 €", "EUR 12,-" or "4€50". A lone dash means zero."""
+    """Parse an amount such as "12.50", "1.200,50 €", "EUR 12,-" or "4€50" into minor units. A lone dash is zero."""
     sign = _build_currency_pattern(currency_code)
     digits = get_currency_digits(currency_code)
     if match := re.fullmatch(rf"([0-9]{{1,9}})(?: ?{sign} ?|\.)([0-9]{{{digits}}})", text):
@@ -127,7 +127,7 @@ def parse_amount(text: str, currency_code: str) -> set[int]:
 
 
 def parse_weight(text: str) -> set[int]:
-    """Return the grams of "2,5 kg" or "500 g". A number without a unit is in kilograms."""
+    """Parse a weight such as "2,5 kg" or "500 g" into grams. The default unit is kilograms."""
     match = re.fullmatch(rf"{_NUMBER} ?(?P<unit>{'|'.join(GRAMS)})?", text)
     if not match:
         return set()
@@ -137,7 +137,7 @@ def parse_weight(text: str) -> set[int]:
 
 
 def parse_count(text: str) -> set[int]:
-    """Return the number in "2", "2x" or "2 colis", or the sum of "small-box=1 big-box=2"."""
+    """Parse a count such as "2", "2x" or "2 colis", or sum a list such as "small-box=1 big-box=2"."""
     if re.fullmatch(r"(?:[^=]{1,60}=[0-9]{1,4}(?: |\Z)){1,20}", text):
         return {sum(map(int, re.findall(r"=([0-9]+)", text)))} - {0}
 
@@ -148,14 +148,14 @@ def parse_count(text: str) -> set[int]:
 
 
 def parse_degrees(text: str) -> set[float]:
-    """Return the value of a latitude or longitude."""
+    """Parse a latitude or longitude in decimal degrees."""
     if not re.fullmatch(r"[+-]?[0-9]{1,3}([.,][0-9]+)?", text):
         return set()
     return {float(text.replace(",", "."))}
 
 
 def parse_phone(text: str, country: str | None) -> set[str]:
-    """Return the text if it is one whole number that a courier in ``country`` can dial. No digit is ever added."""
+    """Accept a single, complete phone number that can be dialled from ``country``. Missing digits are never added."""
     if not re.fullmatch(r"\(?\+?[0-9][0-9 ()./-]{2,30}", text):
         return set()
     if country is None and "+" not in text:
@@ -166,7 +166,7 @@ def parse_phone(text: str, country: str | None) -> set[str]:
         national = phonenumbers.national_significant_number(number)
         prefix = phonenumbers.ndd_prefix_for_region(country or "", True) or ""
 
-        # A spreadsheet that takes the text for a number drops its 0 or its +.
+        # A spreadsheet that treats the cell as numeric drops the leading 0 or +.
         without_zero = national if prefix == "0" else ""
         without_plus = f"{number.country_code}{national}" if prefix != "1" else ""
         is_clipped = re.sub(r"[^0-9+]", "", text) in (without_zero, without_plus)
@@ -180,7 +180,7 @@ def parse_phone(text: str, country: str | None) -> set[str]:
 
 
 class Moment(NamedTuple):
-    """What a cell says about a time. ``clock`` has a time zone only if the cell names one."""
+    """A date, a time of day, or both. ``clock`` has a time zone only if the cell specifies one."""
 
     day: date | None
     clock: time | None
@@ -202,31 +202,31 @@ _DATES = [
         rf"{_NAME} {_DAY}(?:st|nd|rd|th)?,? (?P<year>\d{{4}})",
     )
 ]
-# "0.25" is no clock time: it is how a spreadsheet stores 06:00.
+# "0.25" is not a clock time; it is how a spreadsheet stores 06:00.
 _CLOCK = re.compile(
     r"(?!0\.\d+$)(?P<hour>[01]?[0-9]|2[0-3])(?:(?:[:.]| ?h ?| uhr )(?P<minute>[0-5][0-9])(?::[0-5][0-9](?:\.\d+)?)?)?"
     r" ?(?:h|heures?|uhr|(?P<half>[ap])\.?m\.?)?"
 )
-# A time with its zone. In "2027-01-05 08:00-10:00", the dash marks a range, not a UTC offset.
+# Matches a time with a time zone. In "2027-01-05 08:00-10:00", the dash marks a range, not a UTC offset.
 _ZONED = re.compile(r".*:\d\d(\.\d+)? ?([ap]m )?(z|[a-z]{3,5}|\+[\d:]+)|.*(\dt[\d:.]+|:\d\d:[\d.]+ ?)-\d\d(:?\d\d)?")
 _WINDOW = re.compile(
     r"(?:from |de |von )?([^-]{1,20}?)(?: ?- ?| (?:to|until|à|bis) )([^-]{1,20})"
     r"|(?:between|entre|zwischen) (.{1,20}) (?:and|et|und) (.{1,20})"
 )
 _MIDNIGHT = re.compile(r"24(?:[:.h]00(?::00)?)? ?(?:h|uhr)?|midnight|minuit|mitternacht")
-# An end before its start is on the next day, if it is then at most this much later. "16:00-14:00" is a mistake.
+# A window that ends before it starts is overnight if it then lasts at most this long. "16:00-14:00" is a mistake.
 MAX_OVERNIGHT_SPAN = timedelta(hours=12)
 
 
 def _find_by_name(word: str, *, is_month: bool) -> set[int]:
-    """Return the months, or the days of the week, whose name begins with a word."""
+    """Return the numbers of the months or weekdays whose names start with ``word``."""
     get_names = get_month_names if is_month else get_day_names
     tables = (get_names("wide", locale=language) for language in _LANGUAGES)
     return {number for table in tables for number, name in table.items() if name.lower().startswith(word)}
 
 
 def _parse_date(match: re.Match[str], country: str | None) -> set[date]:
-    """Return the dates of a match of _DATES. If both orders give a date, the month comes first only in the USA."""
+    """Return the possible dates for a _DATES match. An ambiguous date is read month-first only in the USA."""
     year = int(match["year"])
     if len(match["year"]) == 2:
         year += 2000
@@ -251,12 +251,12 @@ def _parse_date(match: re.Match[str], country: str | None) -> set[date]:
 
 
 def parse_clock(text: str, *, is_end: bool = False, is_12_hour: bool = False) -> set[time]:
-    """Return the times of "14:30", "14h30" or "2.30 pm". An early hour such as "3:00" can also mean the afternoon.
+    """Parse a time such as "14:30", "14h30" or "2.30 pm". An early hour such as "3:00" may also mean the afternoon.
 
     Args:
-        text: The text of a cell, or a part of it.
-        is_end: Whether it can be 24:00, which gives 00:00.
-        is_12_hour: Whether its writer uses a 12-hour clock.
+        text: All or part of a cell's text.
+        is_end: Whether to accept 24:00, which is returned as 00:00.
+        is_12_hour: Whether the cell uses a 12-hour clock.
     """
     match = _CLOCK.fullmatch("12 pm" if text in ("noon", "midi") else text)
     if not match:
@@ -276,7 +276,7 @@ def parse_clock(text: str, *, is_end: bool = False, is_12_hour: bool = False) ->
 
 
 def parse_moment(text: str, zone: ZoneInfo, *, is_end: bool = False) -> set[Moment]:
-    """Return the meanings of a date, a time of day, or both.
+    """Parse a date, a time of day, or both.
 
     A date must include its year, so that its meaning does not depend on the day of the import.
     """
@@ -299,7 +299,7 @@ def _compute_length(window: tuple[time, time]) -> timedelta:
 
 
 def parse_window(text: str) -> set[tuple[time, time]]:
-    """Return the start and end of "14:00-16:00", "de 14h à 16h", "6-8pm" or "22:00-01:00"."""
+    """Parse a time window such as "14:00-16:00", "de 14h à 16h", "6-8pm" or "22:00-01:00" into (start, end)."""
     match = _WINDOW.fullmatch(text)
     # In "12am-2pm", the writer may mean noon.
     if not match or re.search(r"\b12[\d:. ]*a\.?m.*p", text):
@@ -326,11 +326,11 @@ def parse_window(text: str) -> set[tuple[time, time]]:
 
 
 def parse_slot(text: str, zone: ZoneInfo) -> set[tuple[Moment, Moment]]:
-    """Return the start and end of a window that can have dates: "5.1.2027 14-16", "5.1.2027 14:00 - 5.1.2027 16:00"."""
+    """Parse a time window with optional dates, such as "5.1.2027 14-16" or "5.1.2027 14:00 - 5.1.2027 16:00"."""
     match = next(filter(None, (form.fullmatch(text) for form in _DATES)), None)
     if not match:
         return {(Moment(None, start), Moment(None, end)) for start, end in parse_window(text)}
-    if not match["clock"] or re.search(r"t[\d:.]+-\d\d:?\d\d\Z", text):  # the dash of ISO 8601 begins a UTC offset
+    if not match["clock"] or re.search(r"t[\d:.]+-\d\d:?\d\d\Z", text):  # in ISO 8601, the dash starts a UTC offset
         return set()
 
     if windows := parse_window(match["clock"]):

@@ -9,11 +9,11 @@ from services.backoffice.addresses.words import split_words
 
 
 class Column(NamedTuple):
-    """A column of a list of orders.
+    """A column in an order import.
 
     Attributes:
-        field: The path in JobSpec that errors name.
-        names: Other names of the column, separated by commas. Of two columns, that with the earlier name is read.
+        field: The JobSpec field path, as it appears in errors.
+        names: Comma-separated alternative headings, in order of preference if a file contains several.
     """
 
     field: str
@@ -111,15 +111,15 @@ COLUMNS: Mapping[str, Column] = {
     ),
     "proof": Column("proof", "proof of delivery, preuve, preuve de livraison, nachweis, zustellnachweis"),
 }
-# The columns that hold an amount of the load as a whole number.
+# The columns that specify the load as an integer count.
 COUNT_KEYS = ("persons", "wheelchairs", "parcels")
-# The columns that differ between the rows of one order.
+# The columns that may differ between rows of the same order.
 ARTICLE_KEYS = ("items", "quantity")
 ADDRESS_KEYS = ("address", "address_2", "house_number", "postcode", "city", "latitude", "longitude")
-# Each column with a start and an end, and the columns that it stands for.
+# Maps each time window column to the equivalent start and end columns.
 WINDOWS = {"pickup_window": ("pickup_after", "pickup_before"), "window": ("deliver_after", "deliver_before")}
 
-# Web shops export an address for the goods, and another one for the bill.
+# Web shops export both a shipping address and a billing address.
 SHIPPING, UNNAMED, BILLING = range(3)
 _PARTIES = {
     **dict.fromkeys(("shipping", "ship", "delivery", "dropoff", "livraison", "lieferung", "versand"), SHIPPING),
@@ -129,7 +129,7 @@ _PARTY_KEYS = (*ADDRESS_KEYS, "contact", "first_name", "phone", "notes", "window
 
 
 def normalize_name(name: str) -> str:
-    """Return a name without case, accents, punctuation, and a remark in brackets at its end."""
+    """Normalise a heading by removing case, accents, spaces, punctuation and any trailing remark in brackets."""
     return "".join(split_words(name[:100].partition("(")[0]))
 
 
@@ -141,12 +141,12 @@ _BY_NAME = {
 
 
 class Meaning(NamedTuple):
-    """What a heading says. Of two meanings with the same key, the lesser one is read.
+    """A parsed heading. If two headings have the same key, the one that sorts first is used.
 
     Attributes:
-        key: The key in COLUMNS, or empty.
+        key: The key in COLUMNS, or empty if the heading is not recognised.
         party: SHIPPING, UNNAMED or BILLING.
-        rank: The place of the heading among the names of the column.
+        rank: The heading's position in the column's list of names.
     """
 
     key: str
@@ -155,7 +155,7 @@ class Meaning(NamedTuple):
 
 
 def parse_heading(name: str) -> Meaning:
-    """Return the meaning of a heading such as "City", "Shipping City" or "City (Billing)"."""
+    """Parse a heading such as "City", "Shipping City" or "City (Billing)"."""
     party = next((_PARTIES[word] for word in split_words(name[:100]) if word in _PARTIES), UNNAMED)
     if known := _BY_NAME.get(normalize_name(name)):
         return Meaning(known[0], party, known[1])
@@ -166,7 +166,7 @@ def parse_heading(name: str) -> Meaning:
 
 
 def find_column_by_field(path: str) -> str:
-    """Return the key of the column that fills a path such as ``spec.dropoff.address``; empty if none does."""
+    """Return the column key for a field path such as ``spec.dropoff.address``, or an empty string if there is none."""
     if path in COLUMNS:
         return path
 

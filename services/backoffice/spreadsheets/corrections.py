@@ -24,7 +24,7 @@ from services.backoffice.addresses.parsing import find_house_number, has_note, i
 from services.backoffice.addresses.words import to_terms
 from services.backoffice.spreadsheets.columns import COLUMNS, WINDOWS
 
-# A spreadsheet may round a position by this much (m).
+# Positions this close count as unchanged, because a spreadsheet may round coordinates.
 ROUNDING_M = 2.0
 _ENUMS = {"proof": job_pb.ProofKind, "goods": types_pb.Goods}
 
@@ -32,13 +32,13 @@ _ENUMS = {"proof": job_pb.ProofKind, "goods": types_pb.Goods}
 def apply_corrections(
     old_spec: job_pb.JobSpec, row_spec: job_pb.JobSpec, columns: Collection[str], now_us: int
 ) -> tuple[job_pb.JobSpec, list[RowDifference]]:
-    """Apply the values of a re-imported row to the spec of its job.
+    """Apply a re-imported row's values to its job's spec.
 
     Args:
-        old_spec: The current spec of the job.
-        row_spec: The spec that was parsed from the row.
-        columns: The keys in COLUMNS of the columns that the file has.
-        now_us: The market's time.
+        old_spec: The job's current spec.
+        row_spec: The spec parsed from the row.
+        columns: The COLUMNS keys that are present in the file.
+        now_us: The current market time.
 
     Returns:
         A corrected copy of ``old_spec``, and a difference for each changed field.
@@ -50,7 +50,7 @@ def apply_corrections(
     if timestamp_us(row_spec.pickup_after) <= now_us:
         row_spec.ClearField("pickup_after")
 
-    # An address can end with a note, such as a flat or a floor. Without a column of notes, add it to the job's notes.
+    # An address can end with a note, such as a flat or floor. If there is no notes column, merge it into the old notes.
     if "address" in columns and "notes" not in columns:
         old_notes = old_spec.content.dropoff.instructions
         address_notes = row_spec.content.dropoff.instructions
@@ -69,7 +69,7 @@ def apply_corrections(
         if old_value == new_value:
             continue
 
-        if "." in path:  # a mask skips the fields of an absent message
+        if "." in path:  # FieldMask skips the fields of an unset message
             parent_path = path.rpartition(".")[0]
             attrgetter(parent_path)(row_spec).SetInParent()
         FieldMask(paths=[path]).MergeMessage(
@@ -83,14 +83,14 @@ def apply_corrections(
 
 
 def get_job_day(job: job_pb.Job, zone: ZoneInfo) -> date:
-    """Return the day of a job's first time, or else the day on which it was placed."""
+    """Return the local date of a job's first time constraint, or the date it was placed if it has none."""
     spec = to_job_spec(job)
     times = (spec.pickup_after, spec.pickup_before, spec.dropoff_after, spec.dropoff_before, job.place_time)
     return to_local_day(next(filter(None, map(timestamp_us, times))), zone)
 
 
 def _merge_notes(old_notes: str, new_notes: str) -> str:
-    """Join two comma-separated lists of notes, the new ones first. A new flat or floor replaces the old one."""
+    """Merge two comma-separated lists of notes, new ones first. A new flat or floor replaces the old one."""
     notes = new_notes.split(", ")
     has_new_flat = any(is_flat_note(note) for note in notes)
 
@@ -102,9 +102,9 @@ def _merge_notes(old_notes: str, new_notes: str) -> str:
 
 @contextmanager
 def keep_unchanged_place(job_place: types_pb.Place, row_place: types_pb.Place) -> Iterator[None]:
-    """Wrap the geocoding of ``row_place``. If the row still names the job's place, copy ``job_place`` into it.
+    """Wrap the geocoding of ``row_place``, and overwrite it with ``job_place`` if the row's place is unchanged.
 
-    This preserves manual work: a pin that was moved on the map, or a choice among the matches of an unclear address.
+    This preserves manual work, such as moving a pin on the map or choosing between matches for an ambiguous address.
     A geocoding error is suppressed if the job's label contains the row's address.
     """
     address = row_place.address
@@ -128,11 +128,11 @@ def keep_unchanged_place(job_place: types_pb.Place, row_place: types_pb.Place) -
 
 
 def _is_part_of_label(address: str, label: str) -> bool:
-    """Return whether a label contains all words of an address."""
+    """Return whether a label contains every word of an address."""
     text, _ = split_note(address)
     label_text, _ = split_note(label)
 
-    # The terms of house 12 are a proper subset of those of 12a, but it is another house.
+    # The terms for house 12 are a proper subset of those for 12a, which is a different house.
     house_terms = _get_house_number_terms(text)
     label_house_terms = _get_house_number_terms(label_text)
     if house_terms and house_terms < label_house_terms:
@@ -149,7 +149,7 @@ def _get_house_number_terms(address: str) -> set[str]:
 def _select_compared_columns(
     old_spec: job_pb.JobSpec, row_spec: job_pb.JobSpec, columns: Collection[str], now_us: int
 ) -> Iterator[str]:
-    """Yield the keys in COLUMNS of the fields that the file sets, directly or through another column."""
+    """Yield the COLUMNS keys for the fields that the file sets, either directly or through another column."""
     keys = {*columns} - {"reference", "client", "latitude", "longitude"}
     if "latitude" in columns:
         keys.add("address")

@@ -15,7 +15,7 @@ SEPARATORS = {",": "commas", ";": "semicolons", "\t": "tabs", "|": "vertical bar
 # UTF-8 with or without a byte order mark, where bytes that are not valid UTF-8 are read as Windows-1252. The first such
 # byte can come after any number of lines. This is registered as a codec, because Arrow accepts only codec names.
 UTF_8_OR_WINDOWS = "gig_utf_8_or_windows_1252"
-# Lines that are never the header: empty lines, comments, and the separator in Excel's notation.
+# Lines that are never the header: blank lines, comments and Excel's "sep=" directive.
 _PREAMBLE = re.compile(r"""\s*(#.*|"?sep=.{1,2})?\s*""", re.IGNORECASE)
 
 
@@ -39,7 +39,7 @@ codecs.register({UTF_8_OR_WINDOWS: _CODEC}.get)
 
 
 def detect_encoding(stream: IO[bytes], *, needs_mark: bool = False) -> str:
-    """Return the codec of a file, and go back to its start. ``needs_mark``: recognise UTF-16 only by its BOM."""
+    """Detect a stream's encoding, then rewind it. With ``needs_mark``, UTF-16 is recognised only by its BOM."""
     start = stream.read(2)
     stream.seek(0)
 
@@ -51,18 +51,18 @@ def detect_encoding(stream: IO[bytes], *, needs_mark: bool = False) -> str:
 
 
 def open_as_text(stream: IO[bytes], *, needs_mark: bool = False) -> io.TextIOWrapper:
-    """Return the text of a file, with its line ends. Invalid bytes become U+FFFD."""
+    """Wrap a binary stream in a text reader that preserves line endings and replaces invalid bytes with U+FFFD."""
     return io.TextIOWrapper(stream, detect_encoding(stream, needs_mark=needs_mark), "replace", newline="")
 
 
 def detect_separator(line: str) -> str:
-    """Return the most frequent separator of a line; the comma if there is none."""
+    """Return the most frequent separator in a line, defaulting to a comma."""
     return max(SEPARATORS, key=line.count)
 
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The header of a file. It spans the lines ``start:end``, because a quoted name can have line breaks."""
+    """A file's header row. It spans lines ``start:end``, because a quoted name can contain line breaks."""
 
     start: int
     end: int
@@ -71,7 +71,7 @@ class Header:
 
 
 def find_header(lines: Sequence[str]) -> Header | None:
-    """Return the first row with several values, which skips titles. Fall back to the first row with one value."""
+    """Return the first row with several values, skipping titles. Fall back to the first row with a single value."""
     title = None
     for start, line in enumerate(lines):
         if _PREAMBLE.fullmatch(line):

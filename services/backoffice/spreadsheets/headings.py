@@ -19,31 +19,31 @@ from services.backoffice.spreadsheets.columns import (
     parse_heading,
 )
 
-# Headings of a house number, but also of a running number.
+# Headings that could mean either a house number or a row number.
 _NUMBER_NAMES = ("nr", "no", "n", "num", "number", "numero", "nummer")
-# The window that a column of times is, if each of its cells has a start and an end.
+# A time column is treated as this window column if every cell contains both a start and an end.
 _WINDOW_FOR = {"date": "window", **{key: window for window, keys in WINDOWS.items() for key in keys}}
 
 
 def clean_heading(name: str) -> str:
-    """Return a heading in one line, without invisible marks."""
+    """Collapse a heading onto one line and remove invisible characters."""
     return "".join(filter(str.isprintable, " ".join(name[:100].split())))
 
 
 @dataclass(frozen=True, slots=True)
 class Naming:
-    """Maps the headings of a file to the keys of COLUMNS.
+    """Maps a file's headings to COLUMNS keys.
 
     Attributes:
-        choices: Headings, each with its key in COLUMNS, or with an empty one to ignore it. The latest choice is last.
-        has_clients: Whether the file is an operator's. In a shop's file, "Client" is the shop's own customer.
+        choices: The user's (heading, COLUMNS key) pairs, oldest first. An empty key means that the column is ignored.
+        has_clients: Whether an operator is importing the file. In a shop's file, "Client" is the shop's own customer.
     """
 
     choices: tuple[tuple[str, str], ...] = ()
     has_clients: bool = False
 
     def is_header(self, names: Sequence[str]) -> bool:
-        """Return whether the names include a column for the destination: an address or a latitude."""
+        """Return whether the names include a destination column, meaning an address or a latitude."""
         columns, _ = self.find_columns({column: clean_heading(name) for column, name in enumerate(names)}, {})
         return "address" in columns or "latitude" in columns
 
@@ -53,15 +53,15 @@ class Naming:
         """Return the column number for each key, and the keys whose column is a guess that the user should check.
 
         Args:
-            headings: The heading of each column, by its number.
-            texts: The cells of each column that are not empty.
+            headings: Each column's heading, keyed by column number.
+            texts: Each column's non-empty cells.
         """
         numbers = {heading.casefold(): column for column, heading in headings.items()}
         chosen_keys = {heading.casefold(): key for heading, key in self.choices}
         names = (heading.casefold() for heading, _ in self.choices)
         chosen = {chosen_keys[name]: numbers[name] for name in names if name in numbers}
 
-        # The user's choice comes first, and shipping comes before billing.
+        # The user's choices take precedence, and shipping columns are preferred to billing columns.
         meanings = {column: parse_heading(heading) for column, heading in headings.items()}
         ranked = sorted(
             (column for name, column in numbers.items() if name not in chosen_keys), key=meanings.__getitem__
@@ -73,7 +73,7 @@ class Naming:
         candidates = defaultdict[str, list[int]](list)
         for column in sorted(ranked, key=guesses.__contains__):
             key, party, _ = meanings[column]
-            # The city on the bill says nothing about a street that the goods go to, and the reverse.
+            # Never combine a billing city with a shipping street, or vice versa.
             if key in ADDRESS_KEYS and street is not None and {party, meanings[street].party} == {BILLING, SHIPPING}:
                 continue
             candidates[guesses.get(column, key)].append(column)
@@ -92,9 +92,9 @@ class Naming:
 def _guess_by_cells(
     headings: Mapping[int, str], texts: Mapping[int, Sequence[str]], street: int | None
 ) -> Iterator[tuple[int, str]]:
-    """Yield (column number, key) for each column whose cells say more than its heading.
+    """Yield (column number, key) for each column that is better identified by its contents than by its heading.
 
-    ``street``: the number of the column with the address.
+    ``street`` is the number of the address column.
     """
     streets = [] if street is None else texts.get(street, [])
     lacks_numbers = 2 * sum(bool(re.search(r"\d", text)) for text in streets) <= len(streets)

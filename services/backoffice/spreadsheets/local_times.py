@@ -14,11 +14,11 @@ from zoneinfo import ZoneInfo
 
 from dispatcher.core.times import EPOCH, MICROSECOND, to_unix_us
 
-# A date at the start of a text: 2022-01-31, 31/1/22, 1/31/2022 or 2022 Jan 31. Python and Arrow read this pattern.
+# Matches a date such as 2022-01-31, 31/1/22, 1/31/2022 or 2022 Jan 31. The pattern must work in both Python and Arrow.
 DATE = r"(?P<date>\d{4}-\d\d?-\d\d?|\d\d?/\d\d?/(?:\d{4}|\d\d)|\d{4} [A-Za-z]{3,9} \d\d?)"
 _MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _UTC_NAMES = ("UTC", "GMT", "Z")
-# The name of a time zone after a time, such as CEST.
+# A trailing time zone abbreviation, such as CEST.
 _ZONE_NAME = re.compile(r"(?<=[\d ])(Z|[A-Z]{3,5})\Z", re.IGNORECASE)
 _UNIX_TIME = re.compile(r"\d{10}(\d{3})?")
 _LEADING_DATE = re.compile(rf"^{DATE}(?!\d)")
@@ -32,7 +32,7 @@ _LOOSE_TIME = re.compile(
 
 
 class DateCounts(NamedTuple):
-    """The number of dates with slashes that can only begin with the day, only with the month, or with either."""
+    """Counts of slash-separated dates that must be day-first, must be month-first, or could be either."""
 
     day_first: int
     month_first: int
@@ -40,7 +40,7 @@ class DateCounts(NamedTuple):
 
 
 def count_dates(dates: Mapping[str, int]) -> DateCounts:
-    """Count day-first and month-first dates; a number above 12 shows the order. ``dates``: the count of each date."""
+    """Count day-first and month-first dates, identified by a number above 12. ``dates`` maps each date to its count."""
     day_first = 0
     month_first = 0
     unclear = 0
@@ -60,7 +60,7 @@ def count_dates(dates: Mapping[str, int]) -> DateCounts:
 
 
 def to_iso_date(text: str, day_first: bool) -> str | None:
-    """Return a date that matches DATE in ISO 8601, or None if it does not exist. Years of two digits are after 2000."""
+    """Convert a DATE match to ISO 8601, or return None if the date is invalid. Two-digit years are read as 20xx."""
     parts = re.split(r"[-/ ]", text)
     if "/" not in text:
         year, month, day = parts
@@ -77,9 +77,9 @@ def to_iso_date(text: str, day_first: bool) -> str | None:
 
 
 def convert_to_iso_dates(columns: list[list[str]]) -> list[list[str]]:
-    """Return the time columns of a file with ISO 8601 for dates such as that of "1/31/2022 9:06 PM".
+    """Convert the dates in a file's time columns to ISO 8601, for cells such as "1/31/2022 9:06 PM".
 
-    The columns stay as they are unless their dates show exactly one order of day and month.
+    The columns are returned unchanged unless the dates show unambiguously whether the day or the month comes first.
     """
     cells = (cell for column in columns for cell in column if "/" in cell)
     matches = {cell: match for cell in cells if (match := _LEADING_DATE.search(cell))}
@@ -95,14 +95,14 @@ def convert_to_iso_dates(columns: list[list[str]]) -> list[list[str]]:
 
 
 def parse_time(text: str, notation: str | None, zone: ZoneInfo | None = None) -> datetime | None:
-    """Return the time that a text gives, or None. It has a time zone only if the text names one.
+    """Parse a date and time, or return None if it is invalid. The result is naive unless the input specifies a zone.
 
     Args:
-        text: A time in ``notation`` or in ISO 8601, one with a date such as 31.01.2022, or Unix seconds or
-            milliseconds. Months, days and hours can have one digit, and hours can have AM or PM. It may end with a
-            name of UTC.
-        notation: A format of ``strptime`` to try first.
-        zone: The time zone with whose abbreviation, such as CEST, the text may end.
+        text: A time in ``notation`` or ISO 8601, a time with a date such as 31.01.2022, or a Unix timestamp in seconds
+            or milliseconds. Single-digit months, days and hours are accepted, as are AM and PM and a trailing UTC, GMT
+            or Z.
+        notation: A ``strptime`` format to try first.
+        zone: A time zone whose abbreviations, such as CEST, are also accepted at the end.
     """
     zone_match = _ZONE_NAME.search(text) if text[-1:].isalpha() else None
     if zone_match is None:
@@ -129,7 +129,7 @@ def _parse_without_zone_name(text: str, notation: str | None) -> datetime | None
     if _UNIX_TIME.fullmatch(text):
         return EPOCH + timedelta(milliseconds=int(text.ljust(13, "0")))
 
-    # Python's reader of ISO 8601 is fast, but overlooks "PM" between a fraction of a second and an offset.
+    # Python's ISO 8601 parser is fast, but silently ignores a "PM" between fractional seconds and an offset.
     if "m" not in text.lower():
         with suppress(ValueError):
             return datetime.fromisoformat(text)
@@ -162,7 +162,7 @@ def _parse_loose_time(text: str) -> datetime | None:
 
 
 def to_instants(time: datetime, zone: ZoneInfo) -> tuple[int, int]:
-    """Return the first and the last instant of a local time. They differ only in the hour that occurs twice."""
+    """Return the earliest and latest timestamps for a local time. They differ only when the clocks go back."""
     wall_us = to_unix_us(time)
     first_us = wall_us - (zone.utcoffset(time) or timedelta()) // MICROSECOND
     second_us = wall_us - (zone.utcoffset(time.replace(fold=1)) or timedelta()) // MICROSECOND

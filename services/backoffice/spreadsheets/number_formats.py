@@ -13,12 +13,12 @@ from decimal import ROUND_HALF_UP, Decimal
 _TOKEN = re.compile(r'"[^"]*"|\[[^]]*]|[\\_*].|general|.', re.IGNORECASE)
 _SECTION = re.compile(r'((?:"[^"]*"|\\.|[^;"\\])*);')
 _DIGITS = ("0", "#", "?")
-# Among the codes of a format: conditions, exponents, fractions, scaling by thousands, and a second decimal point.
+# Unsupported format codes: conditions, exponents, fractions, scaling by thousands, and a second decimal point.
 _UNSUPPORTED = re.compile(r"\[[<>=]|[eE][+-]|\?/|[0#?],(?![0#?])|\..*\.")
 
 
 def format_cell_value(value: object, number_format: str = "General") -> str | None:
-    """Return the text of a value, or None if its format is not supported."""
+    """Format a cell value as a string, or return None if its number format is not supported."""
     match value:
         case bool() | str():
             return str(value).strip()
@@ -39,7 +39,7 @@ def _format_number(value: Decimal, number_format: str) -> str | None:
     sections = _SECTION.findall(f"{number_format or 'General'};")
     section = sections[2] if value == 0 and len(sections) > 2 else sections[0]
     tokens = _TOKEN.findall(section)
-    # Leave out literal text and padding. Two characters of a bracket are enough to recognise a condition: "[<".
+    # Drop literal text and padding. The first two characters of a bracketed code, "[<", identify a condition.
     codes = "".join(token[:2] for token in tokens if token[0] not in '"\\_*')
     if len(number_format) > 255 or _UNSUPPORTED.search(codes):  # Excel has the same limit
         return None
@@ -58,7 +58,7 @@ def _format_number(value: Decimal, number_format: str) -> str | None:
 
     texts = [_format_token(token, magnitude) for token in tokens]
     for index in reversed(whole_slots):
-        # The first slot takes all digits that are left.
+        # The leftmost slot takes all remaining digits.
         cut = 0 if index == whole_slots[0] else -1
         texts[index] = whole[cut:] or texts[index]
         whole = whole[:cut]
@@ -74,10 +74,10 @@ def _format_number(value: Decimal, number_format: str) -> str | None:
 
 
 def _format_token(token: str, magnitude: Decimal) -> str:
-    """Return what a part of a format shows unless a digit takes its place."""
+    """Return a format token's default output, which is used unless a digit replaces it."""
     if token.lower() in ("general", "@"):
         return f"{magnitude:.7f}".rstrip("0").rstrip(".")
-    if token.startswith("[$"):  # a currency and its language, such as [$€-407]
+    if token.startswith("[$"):  # a currency symbol and locale, such as [$€-407]
         return token[2:-1].partition("-")[0]
     if token[0] in "[_*#?,":
         return ""

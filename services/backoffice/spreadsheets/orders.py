@@ -29,12 +29,12 @@ from services.backoffice.spreadsheets.local_times import count_dates, to_instant
 from services.backoffice.spreadsheets.sheets import MAX_SHEET_COLUMNS, Cell, Sheet, build_unreadable_error, read_sheet
 
 MAX_ROWS = 500
-# For comparing the dates of a file with each other.
+# Any time zone will do for comparing a file's dates with each other.
 _ANY_ZONE = ZoneInfo("UTC")
-# The texts of an order that are not empty, by their keys in COLUMNS.
+# An order's non-empty cell values, by COLUMNS key.
 Cells = Mapping[str, str]
 NO_ORDERS = 'has no orders: name a column "address" in the first row, and write one order in each row'
-# What a spreadsheet shows, and saves in a CSV file, in place of a value: #N/A, #REF!, #NAME? or ####.
+# Error markers that a spreadsheet displays (and exports to CSV) instead of a value: #N/A, #REF!, #NAME? or ####.
 _FAILED_FORMULA = re.compile(r"#(N/A|NV|[A-ZÜ/0]+[!?]|##+)|Err:\d+")
 _UNIT = re.compile(rf"{'|'.join(parsers.GRAMS)}|cents?|centimes|cts?|pence|[$€£¥]", re.IGNORECASE)
 
@@ -44,14 +44,14 @@ _UNIT = re.compile(rf"{'|'.join(parsers.GRAMS)}|cents?|centimes|cts?|pence|[$€
 
 @dataclass(frozen=True, slots=True)
 class OrderRow:
-    """An order of a file.
+    """An order read from one or more rows of a file.
 
     Attributes:
-        row: The number of its first row.
-        cells: Its texts, except those about articles.
-        error: Why it cannot be used, whatever its cells mean.
-        articles: The texts about the article in each of its rows.
-        further_rows: The numbers of its other rows. After a contradiction, ``row`` and this are the two that differ.
+        row: The number of the order's first row.
+        cells: The cell values, except those in the item columns.
+        error: A problem that makes the order unusable, found before its values are parsed.
+        articles: The item columns' values for each row.
+        further_rows: The other row numbers. If two rows conflict, ``row`` and this identify just those two.
     """
 
     row: int
@@ -64,12 +64,12 @@ class OrderRow:
 
 @dataclass(frozen=True, slots=True)
 class OrderList:
-    """The orders of a file.
+    """The orders in a file, and how its columns were mapped.
 
     Attributes:
-        headings: The file's name for each key of COLUMNS that it has.
-        ignored: The headings of the file's other columns.
-        guessed: The keys for which the file has several columns, or one whose cells have decided what it is.
+        headings: The file's heading for each COLUMNS key that it contains.
+        ignored: The headings of the unused columns.
+        guessed: The keys that matched several columns, or whose column was inferred from its contents.
     """
 
     orders: list[OrderRow]
@@ -79,14 +79,14 @@ class OrderList:
 
 
 def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
-    """Return the orders of a file, also if no column is known yet.
+    """Read the orders in a file, even if none of its columns is recognised yet.
 
     Args:
         content: A CSV or XLSX file.
-        naming: The user's choice of columns. By default, their headings decide.
+        naming: The user's column mapping. By default, columns are identified by their headings.
 
     Raises:
-        InvalidField: The file cannot be read, or has no orders or too many.
+        InvalidField: The file is unreadable, has no orders, or has too many.
     """
     naming = naming or Naming()
     sheet = read_sheet(content, naming.is_header)
@@ -132,7 +132,7 @@ def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
 def _build_order(sheet: Sheet, number: int, columns: Mapping[str, int], names: Mapping[int, str]) -> OrderRow:
     row = sheet.rows[number]
     cells = {key: row[column] for key, column in columns.items() if column in row}
-    # In these columns, a dash stands for an empty cell.
+    # In these columns, a dash means an empty cell.
     for key in ("phone", "persons", "wheelchairs", "weight", *WINDOWS, *_TIME_KEYS):
         if key in cells and tidy(cells[key].text) == "-":
             del cells[key]
@@ -161,11 +161,11 @@ def _find_problem(key: str, cell: Cell) -> str:
 
 
 def _to_standalone_text(key: str, cell: Cell, heading: str) -> str:
-    """Return the text of a cell, completed so that it can be parsed without its heading and its stored number."""
+    """Return a cell's text in a form that can be parsed without its heading or underlying numeric value."""
     if key in ("latitude", "longitude") and cell.number is not None:
-        return f"{cell.number:.7f}"  # two shown decimals would move the place by 500 m
+        return f"{cell.number:.7f}"  # a cell that displays two decimals could be 500 m off
     if key in ("postcode", "phone"):
-        return cell.text.removeprefix("'")  # exports write it so that spreadsheets keep a leading 0
+        return cell.text.removeprefix("'")  # exports add the apostrophe so that spreadsheets keep a leading 0
     if key not in ("cash", "weight"):
         return cell.text
 
@@ -177,23 +177,23 @@ def _to_standalone_text(key: str, cell: Cell, heading: str) -> str:
     # A bare number takes its unit from the heading.
     words = re.findall(r"[^\W_]+|\S", heading)
     units = [word for word in words if _UNIT.fullmatch(word) or word in get_global("all_currencies")]
-    if key == "weight":  # an unknown unit must not become kilograms
+    if key == "weight":  # an unknown unit must not default to kilograms
         units += re.findall(r"\((.+)\)", heading)
     return " ".join([text, *units[:1]])
 
 
-# --- The rows of one order
+# --- Multi-row orders
 
 
 def normalize_reference(reference: str) -> str:
-    """Return a reference without its case, and without the zeros that a spreadsheet drops before a number."""
+    """Fold a reference's case and strip its leading zeros, which spreadsheets drop from numbers."""
     return reference.casefold().lstrip("0")
 
 
 def _merge_rows(rows: Sequence[OrderRow]) -> list[OrderRow]:
-    """Return one order for the rows of each client, reference and date.
+    """Merge rows with the same client, reference and date into a single order.
 
-    A row without a date belongs to the last date above it that has its reference, or else to the first one below.
+    An undated row takes the nearest date above it with the same reference, or failing that, the first one below.
     """
     orders = []
     groups = defaultdict[tuple[str, str], list[OrderRow]](list)
@@ -216,7 +216,7 @@ def _merge_rows(rows: Sequence[OrderRow]) -> list[OrderRow]:
 
 
 def _join_rows(rows: Sequence[OrderRow]) -> OrderRow:
-    """Return the order of some rows, with an error if two differ in a column. An empty cell agrees with any other."""
+    """Combine rows into one order, setting its error if any two conflict in a column. Empty cells never conflict."""
     first_rows: dict[str, OrderRow] = {}
     for row in rows:
         for key, text in row.cells.items():
@@ -236,7 +236,7 @@ def _join_rows(rows: Sequence[OrderRow]) -> OrderRow:
 
 
 def parse_items(articles: Sequence[Cells]) -> Iterator[job_pb.Item]:
-    """Yield the items of an order, except those with the quantity 0. A quantity such as "0.5 kg" joins the title."""
+    """Yield an order's items, skipping zero quantities. A quantity such as "0.5 kg" is prepended to the title."""
     for article in articles:
         title = " ".join(article["items"].split())
         quantity = article.get("quantity", "1")
@@ -247,12 +247,12 @@ def parse_items(articles: Sequence[Cells]) -> Iterator[job_pb.Item]:
             yield job_pb.Item(title=f"{quantity} {title}"[:120], quantity=1)
 
 
-# --- One order
+# --- Parsing an order
 
 
 @dataclass(frozen=True, slots=True)
 class ParseContext:
-    """The market in which orders are read. ``now_us``: its time."""
+    """The market's time zone, currency and current time, which are needed to parse orders."""
 
     zone: ZoneInfo
     currency_code: str
@@ -260,7 +260,7 @@ class ParseContext:
 
     @property
     def today(self) -> date:
-        """The date in the market."""
+        """The market's current local date."""
         return to_local_day(self.now_us, self.zone)
 
 
@@ -282,24 +282,24 @@ _GOODS = {
 
 
 def parse_place(text: str) -> types_pb.Place:
-    """Return the place of a text: a position such as "42.507, 1.521", and otherwise an address."""
+    """Parse a place as a position such as "42.507, 1.521", or otherwise as an address."""
     if match := _POSITION.fullmatch(text):
         return types_pb.Place(position=types_pb.Position(latitude=float(match[1]), longitude=float(match[2])))
     return types_pb.Place(address=" ".join(text.split()))
 
 
 def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: ParseContext) -> job_pb.JobSpec:
-    """Return the job of an order, without a pickup if it names none.
+    """Parse an order into a job spec. The pickup is left unset if the order does not specify one.
 
-    The caller checks the rules of the contract, and finds the positions of addresses.
+    The caller must validate the spec against the protobuf schema's rules and geocode its addresses.
 
     Args:
-        cells: The texts of the order, by their keys in COLUMNS.
-        kind: The kind of the job.
+        cells: The order's cell values, by COLUMNS key.
+        kind: The kind of job.
         context: The market's time zone, currency and time.
 
     Raises:
-        InvalidField: A cell is missing, or has no single valid meaning.
+        InvalidField: A cell is missing, invalid or ambiguous.
     """
     is_ride = kind == types_pb.JOB_KIND_RIDE
     spec = job_pb.JobSpec(
@@ -315,7 +315,7 @@ def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: Pars
     if cells.keys() & {"weight", *COUNT_KEYS}:
         spec.load.CopyFrom(_parse_load(cells, is_ride=is_ride))
 
-    # The second line of an address names a flat or a firm. Some exports repeat it in the first line.
+    # The second address line contains a flat or company name. Some exports repeat it in the first line.
     second_line = cells.get("address_2", "")
     notes = ["" if cells.get("address", "").endswith(f" {second_line}") else second_line, cells.get("notes")]
     details = job_pb.StopDetails(
@@ -328,7 +328,7 @@ def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: Pars
             parsers.parse_phone(phone, parsers.get_zone_country(context.zone)), "phone", expected, "BAD_PHONE"
         )
     if details.ListFields():
-        # The passenger of a ride waits at the pickup.
+        # For a ride, the contact is the passenger, who is at the pickup.
         stop_details = spec.content.pickup if is_ride else spec.content.dropoff
         stop_details.CopyFrom(details)
 
@@ -338,7 +338,7 @@ def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: Pars
 
 
 def parse_dropoff(cells: Cells) -> types_pb.Place:
-    """Return the drop-off of an order. Raises InvalidField."""
+    """Parse an order's drop-off, raising InvalidField if it is missing or its coordinates are invalid."""
     street = " ".join(cells[key] for key in ("address", "house_number") if key in cells)
     area = " ".join(cells[key] for key in ("postcode", "city") if key in cells)
     place = parse_place(", ".join(filter(None, (street, area))))
@@ -360,7 +360,7 @@ def _parse_degrees(cells: Cells, key: str) -> float:
 
 
 def _parse_cash(text: str, currency_code: str) -> int:
-    """Return minor units."""
+    """Parse the cash to collect into minor units."""
     digits = get_currency_digits(currency_code)
     example = 12.5 if digits else 1200
     expected = f"an amount in {currency_code}, such as {example:.{digits}f}"
@@ -368,7 +368,7 @@ def _parse_cash(text: str, currency_code: str) -> int:
 
 
 def _parse_load(cells: Cells, *, is_ride: bool) -> types_pb.Load:
-    """Return the load of an order. Unless it says otherwise, a ride has one person, and a delivery has one parcel."""
+    """Parse an order's load, defaulting to one person for a ride and one parcel for a delivery."""
     counts = {key: _parse_count(cells, key) for key in COUNT_KEYS if key in cells}
     if not is_ride:
         counts.setdefault("parcels", 1)
@@ -411,7 +411,7 @@ def _parse_moment(key: str, text: str, zone: ZoneInfo) -> Moment:
 
 
 def _parse_moments(cells: Cells, zone: ZoneInfo) -> dict[str, Moment]:
-    """Return the date and the times of an order by key. A window gives two times."""
+    """Parse an order's date and times, by column key. A time window is split into its start and end."""
     moments = {key: _parse_moment(key, cells[key], zone) for key in ("date", *_TIME_KEYS) if key in cells}
     if "date" in moments and moments["date"].clock not in (None, time()):
         raise InvalidField("date", 'must have no time of day: move it to "pickup from" or "deliver by"', "BAD_TIME")
@@ -431,7 +431,7 @@ def _parse_moments(cells: Cells, zone: ZoneInfo) -> dict[str, Moment]:
 
 
 def find_order_day(cells: Cells, zone: ZoneInfo) -> date | None:
-    """Return the day that an order names, or None if it names none or has an invalid time."""
+    """Return an order's date, or None if it has no date or contains an invalid time."""
     try:
         return _find_day(_parse_moments(cells, zone))
     except InvalidField:
@@ -439,17 +439,17 @@ def find_order_day(cells: Cells, zone: ZoneInfo) -> date | None:
 
 
 def _find_source(key: str, cells: Cells) -> str:
-    """Return the column that has given a time: its own, or a window."""
+    """Return the column that a time came from: either its own column or a time window."""
     return next((window for window, keys in WINDOWS.items() if key in keys and window in cells), key)
 
 
 def _find_day(moments: Mapping[str, Moment]) -> date | None:
-    """Return the day of an order: its date, or else the first date in its times."""
+    """Return the value of the date column, falling back to the first date among the order's times."""
     return next((moment.day for moment in moments.values() if moment.day), None)
 
 
 def _parse_times(cells: Cells, context: ParseContext, *, is_ride: bool) -> dict[str, int]:
-    """Return the times of an order in microseconds, by key. A time without a date is on the order's day, or today."""
+    """Return an order's times in Unix microseconds, by key. An undated time falls on the order's date, or today."""
     zone = context.zone
     now_us = context.now_us
     today = context.today
@@ -473,8 +473,8 @@ def _parse_times(cells: Cells, context: ParseContext, *, is_ride: bool) -> dict[
             raise InvalidField(source if moment.day else date_key, "is too far in the future", "BEYOND_HORIZON")
 
         is_end = key.endswith("before")
-        # A time before the latest start can mean the next day, as in 22:00-01:00. The start of a delivery window that
-        # is still open at the pickup stays on the same day.
+        # A time earlier than the previous start may mean the next day, as in 22:00-01:00. However, a delivery window
+        # that is still open at pickup time starts on the same day.
         is_window_open = not is_end and not end.day and end.clock and not time() < end.clock <= start.time()
         if not moment.day and not is_window_open:
             next_day = local + timedelta(days=1)
@@ -507,17 +507,17 @@ def _to_instant(key: str, local: datetime, zone: ZoneInfo) -> int:
 
 # --- Identities
 
-# The values that can change in a row without a reference, because they are no part of its identity.
+# The values that can be corrected in a row without a reference, because they are not part of its identity.
 CORRECTABLE_KEYS = frozenset({"persons", "wheelchairs", "weight", "goods", "items"})
 
 
 def compute_identities(orders: Sequence[OrderRow], context: ParseContext) -> list[tuple[str, ...] | InvalidField]:
-    """Return for each order a key that is unique among its client's orders, or the error that prevents one.
+    """Return each order's identity (a key that is unique per client), or the error that prevented computing it.
 
-    The key of an order with a reference is the reference and the date, if any. The key of any other order is its values
-    except CORRECTABLE_KEYS, and the number of equal orders above it. No key depends on the time of the import.
+    An order with a reference is keyed by the reference and date, if any. Other orders are keyed by their values except
+    CORRECTABLE_KEYS, plus the number of identical orders above them. Keys never depend on the time of the import.
 
-    Job ids derive from these keys. If you change their format, rows that were already imported become duplicate jobs.
+    Job IDs are derived from these keys, so changing their format would duplicate jobs when rows are re-imported.
     """
     results: list[tuple[str, ...] | InvalidField] = []
     occurrences = Counter[tuple[str, ...]]()
@@ -529,7 +529,7 @@ def compute_identities(orders: Sequence[OrderRow], context: ParseContext) -> lis
             continue
 
         client_key = (order.cells.get("client", ""), *identity)
-        if "reference" in order.cells and occurrences[client_key]:  # the file names one client in two ways
+        if "reference" in order.cells and occurrences[client_key]:  # the file refers to one client in two ways
             results.append(InvalidField("client", "must be the same in all rows of a reference", "REFERENCE_REPEATED"))
         else:
             results.append((*identity, str(occurrences[client_key])))
@@ -552,7 +552,7 @@ def to_twin_identity(identity: tuple[str, ...], today: date) -> tuple[str, ...]:
 
 
 def _flag_ambiguous_dates(orders: Sequence[OrderRow], zone: ZoneInfo) -> Iterator[OrderRow]:
-    """Yield the orders. Refuse a date such as 2/1/2027 if another date has day and month in a foreign order."""
+    """Yield the orders, rejecting dates such as 2/1/2027 if another date uses a non-local day and month order."""
     dates_by_order = [
         {
             key: match[0]

@@ -10,26 +10,26 @@ from services.backoffice.spreadsheets.orders import OrderList, read_orders
 from services.backoffice.spreadsheets.sheets import ZIP_MAGIC, build_unreadable_error
 from services.runtime.warm_process import WarmProcess
 
-# The longest CSV file, in bytes, that is read in this process. That takes a few milliseconds.
+# CSV files up to this size are parsed in-process, which takes only a few milliseconds.
 MAX_INLINE_BYTES = 10_000
-# Seconds of CPU time for a file in the other process. A limit of wall time would refuse good files on a busy machine.
+# The CPU time limit per file in the child process. A wall-clock limit would reject valid files on a busy machine.
 CPU_LIMIT_S = 8.0
 
 
 class OrderReader:
-    """Reads files in a process that can be killed: an XLSX file of a few KiB can keep its library busy for minutes."""
+    """Parses files in a killable child process, because even a few KiB of XLSX can keep openpyxl busy for minutes."""
 
     def __init__(self, limit_s: float = CPU_LIMIT_S) -> None:
         self._process = WarmProcess()
         self._limit_s = limit_s
-        # Each page of an import sends the whole file again.
+        # Cache the last result, because each page of an import resends the whole file.
         self._last_read: tuple[bytes, Naming | None, OrderList] | None = None
 
     def close(self) -> None:
         self._process.close()
 
     async def read(self, content: bytes, naming: Naming | None = None) -> OrderList:
-        """Return the orders of a file. Raises InvalidField."""
+        """Read the orders in a file, raising InvalidField if it is unusable or takes too long to parse."""
         if len(content) <= MAX_INLINE_BYTES and not content.startswith(ZIP_MAGIC):
             return read_orders(content, naming)
 
@@ -50,7 +50,7 @@ class OrderReader:
 
 
 def _read_with_cpu_limit(content: bytes, naming: Naming | None, limit_s: float) -> OrderList:
-    """Return the orders of a file. The system kills this process if that takes more CPU time than the limit."""
+    """Read the orders in a file. The OS kills this process if it exceeds the CPU time limit."""
     signal.setitimer(signal.ITIMER_PROF, limit_s)
     try:
         return read_orders(content, naming)

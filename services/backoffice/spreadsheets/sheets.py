@@ -17,10 +17,10 @@ from dispatcher.core.errors import InvalidField
 from services.backoffice.spreadsheets.csv_files import detect_separator, open_as_text
 from services.backoffice.spreadsheets.number_formats import format_cell_value
 
-# The part of a sheet that is read. Spreadsheets can have formatted but empty cells far below their content.
+# Only this much of a sheet is read, because it may have formatted but empty cells far beyond its content.
 MAX_SHEET_ROWS = 5_000
 MAX_SHEET_COLUMNS = 200
-# Rows in which to look for the header. Titles may come before it.
+# The number of rows to search for the header, which may be preceded by titles.
 HEADER_ROWS = 20
 # An XLSX file is a ZIP archive. 500 orders take less than 1 MiB when unpacked.
 MAX_UNPACKED_BYTES = 4 << 20
@@ -29,18 +29,18 @@ _OLD_EXCEL_MAGIC = b"\xd0\xcf\x11\xe0"
 
 
 def build_unreadable_error(message: str) -> InvalidField:
-    """Return the error for a file of which no row can be used."""
+    """Build the error for a file that is unusable as a whole."""
     return InvalidField("content", message, "FILE_UNREADABLE")
 
 
 class Cell(NamedTuple):
-    """A cell as a person sees it.
+    """A cell as it is displayed to the user.
 
     Attributes:
-        text: Without spaces around it.
-        number: The stored number, if it is one.
-        problem: Why it cannot be used.
-        is_shared: Whether it is merged across several rows that have values.
+        text: The displayed text, without surrounding whitespace.
+        number: The underlying value, if the cell is numeric.
+        problem: The reason that the cell is unusable, if any.
+        is_shared: Whether the cell is merged across several non-empty rows.
     """
 
     text: str
@@ -51,10 +51,10 @@ class Cell(NamedTuple):
 
 @dataclass(slots=True)
 class Sheet:
-    """The cells and the layout of a sheet.
+    """A sheet's cells and layout.
 
     Attributes:
-        rows: The cells that are not empty, by row and column, both from 1.
+        rows: The non-empty cells, keyed by 1-based row and column numbers.
         widths: The number of cells in each line of a CSV file.
     """
 
@@ -65,14 +65,14 @@ class Sheet:
 
 
 def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Sheet:
-    """Return the header and the rows below it that have a value. Without a header, the sheet has no rows.
+    """Read a file's header and the non-empty rows below it. If no header is found, the sheet has no rows.
 
     Args:
         content: A CSV or XLSX file.
-        is_header: Says whether the texts of a row are the header.
+        is_header: Returns whether a row's values are the header.
 
     Raises:
-        InvalidField: The file is damaged, too large or in another format.
+        InvalidField: The file is corrupt, too large or in an unsupported format.
     """
     if content.startswith(_OLD_EXCEL_MAGIC):
         raise build_unreadable_error("is an XLS file or has a password: save it as XLSX or CSV, without a password")
@@ -105,7 +105,7 @@ def _read_csv(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Ite
 
     row_number = 0
     try:
-        # Without strict, an open quotation mark would turn all later rows into one cell.
+        # Without strict mode, an unclosed quotation mark would turn all remaining rows into one cell.
         for cells in csv.reader(lines, delimiter=separator, strict=True):
             row_number += 1
             if any(cells) and (row_number > MAX_SHEET_ROWS or any(cells[MAX_SHEET_COLUMNS:])):
@@ -116,7 +116,7 @@ def _read_csv(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Ite
 
 
 def _find_separators(lines: Iterable[str], is_header: Callable[[Sequence[str]], bool]) -> Iterator[str]:
-    """Yield the separator of each line that can be the header."""
+    """Yield the separator of each line that could be the header."""
     for line in lines:
         separator = detect_separator(line)
         with suppress(csv.Error):
@@ -126,31 +126,31 @@ def _find_separators(lines: Iterable[str], is_header: Callable[[Sequence[str]], 
 
 
 def _read_workbook(content: bytes) -> Sheet:
-    """Return the sheet that was open when the file was saved."""
-    import openpyxl.xml.functions  # it takes long to import
+    """Read the sheet that was active when the workbook was saved."""
+    import openpyxl.xml.functions  # slow to import
 
     try:
         with zipfile.ZipFile(io.BytesIO(content)) as archive:
-            # zipfile unpacks no more than a member declares.
+            # zipfile never unpacks more than a member's declared size.
             _check_size(member.file_size for member in archive.infolist())
 
-        warnings.filterwarnings("ignore", module="openpyxl")  # about styles and other parts that it skips
+        warnings.filterwarnings("ignore", module="openpyxl")  # it warns about styles and other parts that it skips
         with closing(openpyxl.load_workbook(io.BytesIO(content), read_only=True, data_only=True)) as book:
             worksheet: Any = book.active
-            worksheet.reset_dimensions()  # some programs write a wrong size
+            worksheet.reset_dimensions()  # some applications write incorrect dimensions
             rows = enumerate(islice(worksheet.iter_rows(max_col=MAX_SHEET_COLUMNS), MAX_SHEET_ROWS), 1)
             sheet = Sheet({number: dict(_read_cells(row)) for number, row in rows})
 
-            # openpyxl gives the layout only in a mode that fills the memory with each cell of a merged range.
+            # openpyxl exposes the layout only in a mode that allocates every cell of a merged range, so parse the XML.
             with worksheet._get_source() as source:
                 _apply_layout(sheet, openpyxl.xml.functions.fromstring(source.read()))
 
-        # Many cells can refer to one long text.
+        # Many cells can share one long string.
         _check_size(len(cell.text) for row in sheet.rows.values() for cell in row.values())
         return sheet
     except InvalidField:
         raise
-    except Exception:  # openpyxl raises any exception for a damaged file
+    except Exception:  # openpyxl can raise any exception for a corrupt file
         raise build_unreadable_error("is no XLSX file, or is damaged: save it again as XLSX or CSV") from None
 
 
@@ -160,7 +160,7 @@ def _check_size(sizes: Iterable[int]) -> None:
 
 
 def _read_cells(row: Iterable[Any]) -> Iterator[tuple[int, Cell]]:
-    """Yield (column number, cell) for each non-empty cell in a row of openpyxl."""
+    """Yield (column number, cell) for each non-empty cell in an openpyxl row."""
     for cell in row:
         text = "" if cell.value is None else format_cell_value(cell.value, cell.number_format)
         if text is None:
@@ -174,7 +174,7 @@ def _read_cells(row: Iterable[Any]) -> Iterator[tuple[int, Cell]]:
 
 
 def _apply_layout(sheet: Sheet, xml: Element) -> None:
-    """Add what the values of a sheet lack: hidden rows and columns, formulas without a value, and merged cells."""
+    """Update a sheet from its XML with hidden rows and columns, formulas without a cached value, and merged cells."""
     from openpyxl.utils.cell import coordinate_to_tuple
 
     for columns in filter(_is_hidden, xml.iterfind("{*}cols/{*}col")):
@@ -212,11 +212,11 @@ def _is_hidden(element: Element) -> bool:
 
 
 def _apply_merged_ranges(sheet: Sheet, ranges: Sequence[tuple[int, int, int, int]]) -> None:
-    """Give the value of each merged range to its first column, in each row that has a value of its own."""
+    """Copy each merged range's value into its first column, in every non-empty row that it spans."""
     for top, left, bottom, right in ranges:
         cell = sheet.rows.get(top, {}).get(left)
         rows = [row for number, row in sheet.rows.items() if top <= number <= bottom and row]
         for row, column in product(rows, range(left, min(right, MAX_SHEET_COLUMNS) + 1)):
-            row.pop(column, None)  # a covered cell can keep an old value
+            row.pop(column, None)  # a cell covered by the range may contain a stale value
             if cell is not None and column == left:
                 row[column] = cell._replace(is_shared=len(rows) > 1)

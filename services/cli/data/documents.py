@@ -18,7 +18,7 @@ Language = Annotated[
 
 
 def resolve_language(language: str | None) -> str:
-    """Return the chosen language, or that of the environment's locale."""
+    """Validate and return the requested language, defaulting to the language of the user's locale."""
     if language is None:
         locale = os.environ.get("LC_ALL") or os.environ.get("LC_MESSAGES") or os.environ.get("LANG", "")
         return choose_language_code(locale)
@@ -29,7 +29,7 @@ def resolve_language(language: str | None) -> str:
 
 
 def write_files(folder: Path, files: Iterable[tuple[str, bytes]]) -> None:
-    """Write files into a folder. A new folder is open only to its owner, because reports are personal data."""
+    """Write files to a directory. A new directory is private to its owner, because reports contain personal data."""
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         for name, content in files:

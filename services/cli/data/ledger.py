@@ -64,7 +64,7 @@ async def check(settings: Settings, source: options.LogFile = None, as_json: opt
 
 
 def _sum_open_balances(ledger: LedgerCheck) -> tuple[int, int]:
-    """Return what the platform owes to people and what they owe to it, in minor units."""
+    """Return the totals owed by the platform and owed to the platform, in minor units."""
     balances = [account.balance.minor_units for accounts in ledger.balances.values() for account in accounts.values()]
     owed_to_people = sum(amount for amount in balances if amount > 0)
     owed_by_people = -sum(amount for amount in balances if amount < 0)

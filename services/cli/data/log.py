@@ -79,7 +79,7 @@ async def export(out: Out, settings: Settings, pseudonymise: KeyFile = None, as_
     async with open_log_as_of_now(settings) as log:
         event_count = 0
         length = await fetch_log_length(log)
-        out.touch(0o600)  # it can hold personal data and the market's secret
+        out.touch(0o600)  # the export may contain personal data and the market's secret
         with show_progress("exporting", length) as report, open_log(out, "wb") as file:
             async for event in log.read():
                 write_event(file, event if pseudonyms is None else pseudonyms.rewrite(event))

@@ -78,7 +78,7 @@ async def measures(
 
 
 async def _compute_measures(window: Window, source: Path | None, settings: Settings) -> Measures:
-    """Return the measures of a log. For the whole log of a market, continue those that its server has stored."""
+    """Compute a log's measures. For a market's entire log, resume from the cumulative measures stored by the server."""
     computed = Measures(window=window)
 
     async def read_missing_events(log: LogReader) -> AsyncIterator[events_pb.Event]:
@@ -94,7 +94,7 @@ async def _compute_measures(window: Window, source: Path | None, settings: Setti
 
 
 async def _parse_window(since: str | None, until: str | None, source: Path | None, settings: Settings) -> Window:
-    """Return the window of the options. For a time without an offset, this reads the log to find its time zone."""
+    """Parse --since and --until into a window. If either has no UTC offset, read the log to find its time zone."""
     start = _parse_day_or_time("--since", since, time.min)
     end = _parse_day_or_time("--until", until, time.max)
 
@@ -113,7 +113,7 @@ async def _parse_window(since: str | None, until: str | None, source: Path | Non
 
 
 def _parse_day_or_time(option: str, text: str | None, time_of_day: time) -> datetime | None:
-    """Return the time of an option; for a day, its ``time_of_day``. Exits with code 2 for any other text."""
+    """Parse an option as a datetime, using ``time_of_day`` for a bare date. Exit with code 2 if it is invalid."""
     if text is None:
         return None
 
@@ -144,7 +144,7 @@ def _print_measures(reading: Reading, selection: Sequence[Measure]) -> None:
 
 
 def _build_rows(measure: Measure, reading: Reading) -> list[tuple[str, str]]:
-    """Return a row with the name and the value that needs no label, and an indented row for each other value."""
+    """Build a measure's rows: one with its name and unlabelled value, then an indented row per labelled value."""
     policy = reading.records.policy
     window = measure.find_window(reading)
     name = measure.name if window == reading.window else f"{measure.name} ({_format_window(window, policy.zone)})"

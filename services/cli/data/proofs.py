@@ -31,10 +31,10 @@ from services.cli import options
 from services.cli.failures import FAILED, USAGE, exit_on_error, fail, warn
 from services.cli.output import print_table
 
-# Exit code of a witness that got no checkpoint, so that a script can tell an outage from a change.
+# Exit code when a witness cannot fetch a checkpoint, so that scripts can tell an outage from tampering.
 NO_CHECKPOINT = 3
 CALL_TIMEOUT_S = 60.0
-# Seconds for which to retry. A server hashes new events on demand, which can take longer than one call.
+# How long to keep retrying, in seconds. The server hashes new events on demand, which can outlast a single request.
 RETRY_LIMIT_S = 600.0
 
 ProofFiles = Annotated[
@@ -51,7 +51,7 @@ ProofFiles = Annotated[
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """A valid checkpoint or receipt from a file. A checkpoint alone is a receipt without worker and lines."""
+    """A verified checkpoint or receipt from a file. A bare checkpoint is a receipt with no worker or pay lines."""
 
     path: Path
     receipt: log_pb.Receipt
@@ -60,7 +60,7 @@ class Proof:
 
 
 def read_proofs(path: Path) -> list[Proof]:
-    """Return the proofs of a JSON file with one of them or a list. End the command unless all are valid."""
+    """Read and verify a JSON file containing one proof or a list of proofs. Exit if any of them is invalid."""
     try:
         data = json.loads(path.read_bytes())
         records = data if data and isinstance(data, list) else [data]
@@ -82,20 +82,20 @@ def _verify_proof(path: Path, message: log_pb.Receipt) -> Proof:
     return Proof(path, message, checkpoint, lines)
 
 
-# --- Comparing them with a log
+# --- Checking proofs against a log
 
 
 class ProofCheck:
-    """Compares the events of a log, from the first one, with the proofs in some files."""
+    """Checks a log against the proofs in the given files. Events must be added in order, starting with the first."""
 
     def __init__(self, paths: list[Path] | None) -> None:
         self.proved_events = 0
         self._tree = LogTree()
         self._faults: list[str] = []
         self._erased_ids: set[str] = set()
-        # By sequence: the checkpoints that end at that event.
+        # Proofs, keyed by the sequence number of the last event that their checkpoint covers.
         self._proofs_by_size: dict[int, list[Proof]] = {}
-        # By sequence: the receipts that claim pay in that event, each with the encoded pay lines.
+        # Receipts and their encoded pay lines, keyed by the sequence number of the event that made the payment.
         self._pay_by_sequence: dict[int, list[tuple[Proof, str]]] = {}
 
         for path in paths or ():
@@ -106,7 +106,7 @@ class ProofCheck:
                     self._pay_by_sequence.setdefault(sequence, []).append((proof, entry.pay))
 
     def add(self, event: events_pb.Event) -> events_pb.Event:
-        """Compare the next event, and return it."""
+        """Check the next event against the proofs and return it unchanged."""
         if not self._proofs_by_size:
             return event
 
@@ -125,15 +125,15 @@ class ProofCheck:
         return event
 
     def _check_holder(self, proof: Proof, payee_ids: list[str]) -> None:
-        """Check that the latest event pays the receipt's holder.
+        """Check that the current event pays the receipt's holder.
 
-        The leaves of the Merkle tree contain no ids of people, so a checkpoint alone would not reveal a changed payee.
+        The Merkle tree's leaves do not contain personal IDs, so a checkpoint alone would not reveal a changed payee.
         """
         worker_id = proof.receipt.worker_id
         if worker_id in payee_ids:
             return
 
-        # Only an erasure explains the missing id. Then no event names the holder, and a payee has a pseudonym.
+        # Only an erasure can explain the missing ID. In that case, no event has the ID and a payee has a pseudonym.
         if worker_id in self._tree.people or not any(map(PSEUDONYM.fullmatch, payee_ids)):
             self._faults.append(f"{proof.path}: event {self._tree.size} lacks the lines of {worker_id}")
         elif worker_id not in self._erased_ids:
@@ -141,7 +141,7 @@ class ProofCheck:
             warn(f"the log has the lines of {worker_id} under a pseudonym. Not proved: that they asked for an erasure")
 
     def _explain_mismatch(self, proof: Proof) -> str:
-        """Return what can explain a checkpoint with another root."""
+        """Return the likely reason why a checkpoint's root hash does not match the log's."""
         if self._tree.signer is None:
             return "this log has no key, so it was pseudonymised or changed"
         if self._tree.signer.verifier_key != proof.receipt.verifier_key:
@@ -149,7 +149,7 @@ class ProofCheck:
         return "the log was changed"
 
     def faults(self) -> list[str]:
-        """Return a sentence for each disagreement, after the log's last event."""
+        """Return a message for each discrepancy. Call this after adding the log's last event."""
         faults = list(self._faults)
         for size, proofs in self._proofs_by_size.items():
             shortfall = f"its checkpoint covers {size} events, but the log has only {self._tree.size}"
@@ -157,7 +157,7 @@ class ProofCheck:
         return list(dict.fromkeys(faults))
 
     def summary(self, events: int) -> str:
-        """Return what is proved about the first ``events`` events of a log without faults, and what is not."""
+        """Summarise what has and has not been proved about the first ``events`` events, assuming no faults."""
         last_proved = min(self.proved_events, events)
 
         paragraphs = []
@@ -188,7 +188,7 @@ def receipt(
     """
     proofs = read_proofs(file)
 
-    # Receipts can overlap, such as those of a day and of its week, so list each line once.
+    # Receipts can overlap, such as a daily and a weekly one, so deduplicate the lines.
     signed_lines: dict[tuple[str, str], list[ProvedLine]] = {}
     for proof in proofs:
         if not proof.lines:
@@ -262,7 +262,7 @@ def witness(
 
 
 def _report_conflict(file: Path, response: log_pb.GetCheckpointResponse, key: str, error: ProofError) -> NoReturn:
-    """Keep the first response that contradicts the checkpoint in ``file``, and end the command."""
+    """Save the first response that contradicts the checkpoint in ``file`` as evidence, and exit with an error."""
     conflict = file.with_suffix(".conflict.json")
     if not conflict.exists():
         conflict.write_text(MessageToJson(response), "utf-8")
@@ -300,7 +300,7 @@ async def _fetch_checkpoint(url: str, token: str, market: str, known_size: int) 
 
         if response.ok:
             result = Parse(text, log_pb.GetCheckpointResponse(), ignore_unknown_fields=True)
-            open_checkpoint(result.checkpoint, result.verifier_key)  # an unsigned response is no evidence of a change
+            open_checkpoint(result.checkpoint, result.verifier_key)  # an unsigned response cannot prove tampering
             return result
         reason = f"HTTP {response.status} {text!r:.300}"
     except (aiohttp.ClientError, TimeoutError, ValueError, ParseError) as error:

@@ -95,7 +95,7 @@ def _add_command(kind: ReportKind) -> None:
         if folder is None and not as_json:
             folder = Path("reports")
         if folder:
-            write_files(folder, [])  # fail before the long work
+            write_files(folder, [])  # fail early if the directory cannot be created
 
         report = asyncio.run(_compute_report(request, source, settings, ProofCheck([])))
         if folder:

@@ -70,7 +70,7 @@ def tables(
     Protect the tables as carefully as the log itself: their locations and timestamps can identify people, and erasing a
     person does not update existing exports.
     """
-    # With --to, there is no folder, and the only argument is the log.
+    # With --to, there is no output directory, so the only positional argument is the log.
     log = source if to is None else out
     find_zone = None
     if log is None or log.is_file():  # a pipe can be read only once
@@ -116,12 +116,12 @@ def _parse_target(url: str, schema: str) -> Target:
 
 
 def _print_row_counts(counts: dict[str, int], location: dict[str, str], sentence: str, as_json: bool) -> None:
-    """Print the number of rows of each table, and where the tables are.
+    """Print each table's row count and where the tables were written.
 
     Args:
-        counts: The number of rows by table.
-        location: The folder or schema, for JSON output.
-        sentence: The same in words, for text output.
+        counts: The row counts, keyed by table name.
+        location: The output directory or schema, for JSON output.
+        sentence: A sentence that describes the location, for text output.
         as_json: Whether to print JSON.
     """
     counts = {table.name: counts[table.name] for table in CATALOGUE}
@@ -135,7 +135,7 @@ def _print_row_counts(counts: dict[str, int], location: dict[str, str], sentence
 
 
 def _load_tables(settings: Settings, source: Path | None, target: Target, choice: Choice) -> dict[str, int]:
-    """Load the tables from temporary files, so that no transaction stays open while the log is read."""
+    """Load the tables via temporary files, to avoid holding a transaction open on the target while reading the log."""
     asyncio.run(target.check())
     with TemporaryDirectory(prefix="gig-tables-") as folder:
         counts = _write_tables(settings, source, Path(folder), choice)
@@ -146,7 +146,7 @@ def _load_tables(settings: Settings, source: Path | None, target: Target, choice
 
 
 def _write_tables(settings: Settings, source: Path | None, out: Path, choice: Choice) -> dict[str, int]:
-    """Write the tables to a folder, and return the number of rows of each."""
+    """Write the tables to a directory and return their row counts."""
     if source is None:
         return asyncio.run(_write_stored(settings, out, choice))
     with show_progress("writing tables") as report:

@@ -41,14 +41,14 @@ from services.local.roads import get_default_network_path, open_roads, prepare
 from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings
 
-# --- Summary of a road network
+# --- Road network summary
 
-# The summary lists at most this many islands of a profile. An island is a group of streets without a route to the rest.
+# Maximum number of islands listed per profile. An island is a group of streets cut off from the rest of the network.
 MAX_LISTED_ISLANDS = 10
 
 
 def _summarise_network(builds: Mapping[Profile, BuiltTable]) -> dict[str, Any]:
-    """Return the description for --json."""
+    """Summarise the profiles and islands for --json output."""
     profiles = []
     islands = []
     for profile, build in builds.items():
@@ -60,7 +60,7 @@ def _summarise_network(builds: Mapping[Profile, BuiltTable]) -> dict[str, Any]:
 
 
 def _print_profile(name: str, build: BuiltTable | None) -> None:
-    """Print the size of a profile's table, and its islands."""
+    """Print the size of a profile's travel-time table and list its islands."""
     if build is None:
         typer.echo(f"{name}: the extract has no streets for it, so it uses the routes of another profile.")
         return
@@ -81,11 +81,11 @@ travel_app = typer.Typer(help="Fit travel times to an event log and prepare road
 Log = Annotated[Path, typer.Argument(help="Log file from `gig log export` or `gig replay`.")]
 ROADS_HELP = {"roads": "Path to a network from `gig travel roads` to compare the trips against."}
 PROFILES = {profile.name.lower(): profile for profile in Profile}
-# The smallest number of trips for a useful model.
+# Minimum number of trips needed to fit a useful model.
 MIN_TRIPS = 20
-# The share of the trips, the latest ones, on which the models are tested.
+# The fraction of trips held out for testing. The most recent trips are used.
 TEST_SHARE = 0.25
-# Travelled distance divided by straight-line distance, as is usual in cities.
+# The typical ratio of road distance to straight-line distance in cities.
 TYPICAL_CIRCUITY = 1.3
 
 
@@ -168,14 +168,14 @@ def roads(
 
 
 def parse_profile(name: str) -> Profile:
-    """Return the profile that --profile names, or end the command."""
+    """Parse a --profile value, exiting with a usage error if it is unknown."""
     if name not in PROFILES:
         fail(f"--profile must be one of {', '.join(PROFILES)}, not {name!r}", USAGE)
     return PROFILES[name]
 
 
 def _open_networks(settings: Settings) -> dict[str, RoadTable]:
-    """Return the network that --roads names, by its name. End the command if it names a router."""
+    """Open the --roads network, if any, and return it keyed by name. Exit if the option is a router URL."""
     if isinstance(settings.roads, str):
         fail("--roads must be the path of a network from `gig travel roads` here, not a URL", USAGE)
     if settings.roads_path is None:
@@ -184,21 +184,21 @@ def _open_networks(settings: Settings) -> dict[str, RoadTable]:
 
 
 def _fit_speed_factors(network: RoadTable, trips: Trips) -> tuple[float, ...]:
-    """Fit the factors for the speeds of a network by the hour, each trip on the roads of its vehicle."""
+    """Fit a network's hourly speed factors, routing each trip with its vehicle's profile."""
     return fit_hourly_factors(network.on(trips.profile), trips).speed_factors
 
 
 def _predict_road_s(network: RoadTable, trips: Trips) -> Floats:
-    """Return the seconds of each trip on the roads of its vehicle, shape (n,); infinite without a route."""
+    """Predict each trip's duration in seconds with its vehicle's profile. Shape (n,); infinite if unroutable."""
     return network.on(trips.profile).legs(trips.from_lat, trips.from_lng, trips.to_lat, trips.to_lng, 0.0)[1]
 
 
 def _read_trips(log: Path) -> tuple[Trips, policy_pb.Policy]:
-    """Return the log's trips and its last policy. End the command if there are too few trips."""
+    """Return the log's trips and its last policy. Exit if there are too few trips."""
     try:
         with Console(stderr=True).status(f"reading {log}"):
             trips, market = extract_trips(read_log(log))
-    except (LogFileError, OSError) as error:  # both name the file
+    except (LogFileError, OSError) as error:  # both messages include the file name
         fail(str(error), USAGE)
 
     policy = queries.policy(market)
@@ -227,9 +227,9 @@ def _evaluate_models(
     policy: policy_pb.Policy,
     roads: dict[str, RoadTable],
 ) -> list[dict[str, Any]]:
-    """Return the errors of each model on the latest trips, as rows of the table.
+    """Return one row of error metrics per model, measured on the most recent trips.
 
-    Trips for which a road network has no route are excluded from the test of every model.
+    Trips that the road network cannot route are excluded from the test set for all models.
     """
     train, test = split(trips, TEST_SHARE)
     straight_line = _fit_straight_line(train, policy)

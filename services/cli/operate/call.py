@@ -36,7 +36,7 @@ CallerRole = Annotated[
     Role | None,
     typer.Option(help="Role to act as. --operator sets your ID regardless of the role.", show_default="operator"),
 ]
-# The width of descriptions, in characters.
+# The line width for descriptions, in characters.
 WIDTH = 100
 
 
@@ -78,7 +78,7 @@ def call(
 
 
 def _find_method(name: str) -> Method:
-    """Return the method with this name. End the command with the most similar ones if there is none."""
+    """Look up a method by name. If it does not exist, exit and suggest the closest matches."""
     if name in METHOD_TABLE:
         return METHOD_TABLE[name]
 
@@ -92,7 +92,7 @@ def _find_method(name: str) -> Method:
 
 
 def _parse_request(method: Method, text: str) -> Message:
-    """Return the request that a text holds. End the command if a field is unknown or has the wrong type."""
+    """Parse a JSON request. Exit if it is malformed, or if a field is unknown or has the wrong type."""
     try:
         content = json.loads(text)
     except (ValueError, RecursionError) as error:
@@ -121,7 +121,7 @@ def _describe_method(method: Method) -> Iterator[str]:
 
 
 def _describe_fields(message: Descriptor, indent: str, seen_types: set[str]) -> Iterator[str]:
-    """Yield lines about each field, and about its own fields or values unless its type is in ``seen_types``."""
+    """Yield lines describing each field, expanding nested messages and enums that are not already in ``seen_types``."""
     inner_indent = f"{indent}    "
     for field in message.fields:
         prefix = "list of " if field.is_repeated else ""

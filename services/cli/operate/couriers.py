@@ -26,7 +26,7 @@ from services.cli.output import print_table
 
 courier_app = typer.Typer(help="Find and admit couriers.", no_args_is_help=True)
 
-# --- Finding
+# --- Search
 
 States = Annotated[
     list[str] | None,
@@ -145,7 +145,7 @@ def admit(server: RunningServer, courier: CourierId, reason: options.Reason, doc
 
 
 def _parse_document(text: str) -> tuple[courier_pb.CourierDocument, date | None]:
-    """Return a document without its expiry, and the day after its last day if it has one."""
+    """Parse a --document value. Return the document, with no expiry set, and its first invalid day, if any."""
     kind, _, rest = text.partition(":")
     reference, _, last_day = rest.partition(":")
     try:
@@ -153,6 +153,6 @@ def _parse_document(text: str) -> tuple[courier_pb.CourierDocument, date | None]
     except ValueError:
         fail(f"--document: {last_day!r} is no date: write it as 2027-03-31", USAGE)
 
-    # The last day of the calendar has no next day. Such a document never expires.
+    # Adding a day to date.max would overflow, so treat such a document as never expiring.
     next_day = None if day is None or day == date.max else day + timedelta(days=1)
     return courier_pb.CourierDocument(kind=kind, reference=reference), next_day

@@ -33,7 +33,7 @@ Zone = Annotated[str, typer.Option(help="Zone name.", show_default=False)]
 
 
 def parse_enum_option(enum: Any, option: str, name: str) -> Any:
-    """Return the enum value with this short name, or 0 for an empty name. End the command if the name is unknown."""
+    """Return the enum value with this short name, or 0 if the name is empty. Exit if the name is unknown."""
     values = {short_name: number for number, short_name in value_names(enum).items() if number}
     if name and name not in values:
         fail(f"{option}: unknown value {name!r}; known values: {', '.join(values)}", USAGE)
@@ -41,7 +41,7 @@ def parse_enum_option(enum: Any, option: str, name: str) -> Any:
 
 
 def parse_place(text: str, option: str) -> types_pb.Place:
-    """Return the place that an option names: an address if it has a letter, and otherwise a position."""
+    """Parse an option as an address if it contains a letter, and as latitude and longitude otherwise."""
     if any(character.isalpha() for character in text):
         return types_pb.Place(address=text)
 
@@ -53,7 +53,7 @@ def parse_place(text: str, option: str) -> types_pb.Place:
 
 
 def resolve_job_id(client: OperatorClient, name: str) -> str:
-    """Return the id of a job that is named by its id or by its number. End the command if no job has the number."""
+    """Resolve a job ID or job number to an ID. Exit if there is no job with that number."""
     if not re.fullmatch("#?[0-9]{1,10}", name):
         return name
 
@@ -68,17 +68,17 @@ def format_price(amount: types_pb.Money) -> str:
 
 
 def print_json(name: str, records: Iterable[Message], **extra_fields: Any) -> None:
-    """Print an object with a list of messages under a name."""
+    """Print a JSON object with the messages listed under the key ``name``, plus any extra fields."""
     print(json.dumps({**extra_fields, name: [to_dict(record) for record in records]}))
 
 
 def to_dict(record: Message) -> Mapping[str, Any]:
-    """Return a message as data for JSON, with the names of the contract."""
+    """Convert a message to a JSON-serialisable dict, keeping the protobuf field names."""
     return MessageToDict(record, preserving_proto_field_name=True)
 
 
 def print_history(entries: Iterable[lists_pb.TimelineEntry], limit: int, time_zone: tzinfo) -> None:
-    """Print the newest entries of a history in the order of time."""
+    """Print the ``limit`` most recent history entries in chronological order."""
     for entry in reversed(list(islice(entries, limit))):
         typer.echo(f"{format_moment(timestamp_us(entry.time), time_zone)}  {entry.sentence}")
 
@@ -92,7 +92,7 @@ _RESERVATIONS = {
 
 
 def describe_reservation_and_change(job: job_pb.Job, time_zone: tzinfo) -> list[str]:
-    """Return one sentence about the job's reservation and one about its pending change, if it has them."""
+    """Describe the job's reservation and pending change, if any, in one sentence each."""
     sentences = []
 
     reservation = job.reservation

@@ -43,7 +43,7 @@ job_app = typer.Typer(help="Place, import, find, cancel or track jobs.", no_args
 job_app.command("place")(orders.place)
 job_app.command("import")(orders.import_jobs)
 
-# --- Finding
+# --- Search
 
 States = Annotated[
     list[str] | None, typer.Option("--state", help="Job state, such as queued. Repeatable.", show_default="all")
@@ -126,7 +126,7 @@ def show_job(
         for sentence in (*_describe_terms(job, time_zone), *describe_reservation_and_change(job, time_zone)):
             typer.echo(sentence)
         if job.state == job_pb.JOB_STATE_QUEUED:
-            with suppress(WrongState):  # it may just have been offered
+            with suppress(WrongState):  # the job may have just been offered to a courier
                 typer.echo(caller.call(transparency_pb.ExplainWaitRequest(job_id=job_id)).sentence)
 
         finding.print_history(history, limit, time_zone)
@@ -146,7 +146,7 @@ def _build_stops_table(job: job_pb.Job) -> Table:
 
 
 def _describe_terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
-    """Yield a line for each stop with a time window, a service time or cash on delivery, and for estimates."""
+    """Yield lines describing each stop's time window, service time and cash on delivery, followed by any estimates."""
     for stop in get_route(job):
         terms = []
         if stop.HasField("after"):
@@ -173,7 +173,7 @@ def _describe_terms(job: job_pb.Job, time_zone: tzinfo) -> Iterator[str]:
 
 
 def _format_state(job: job_pb.Job, time_zone: tzinfo) -> str:
-    """Return the state of a job, with the pickup time if it is scheduled."""
+    """Format a job's state, including the pickup time if it is scheduled."""
     if job.state == job_pb.JOB_STATE_SCHEDULED:
         return f"scheduled for {format_moment(due_pickup_us(job), time_zone)}"
     if job.HasField("replaced_by"):
@@ -182,7 +182,7 @@ def _format_state(job: job_pb.Job, time_zone: tzinfo) -> str:
 
 
 def _format_lateness(job: job_pb.Job, now_us: int) -> str:
-    """Return how much later than promised a job is or ended; empty if it is not late."""
+    """Format how far past its promised time a job is or was, or return an empty string if it is not late."""
     if not job.HasField("promise_time"):
         return ""
 

@@ -30,7 +30,7 @@ from services.cli.output import print_table
 
 month_app = typer.Typer(help="Show, export or settle monthly balances.", no_args_is_help=True)
 
-# The API's limits on an amount, in minor units, and on the periods that one request settles.
+# API limits: the maximum amount in minor units, and the maximum number of periods settled per request.
 MAX_AMOUNT = 1_000_000_000
 MAX_PERIODS = 500
 
@@ -197,11 +197,11 @@ def settle(
 
 
 def _find_periods_to_net(periods: Sequence[months_pb.Period], account: str | None) -> list[months_pb.Period]:
-    """Return the periods to net: of a person's cash period and the pay or fares that offset it, the smaller one.
+    """Pair each cash period with the pay or fares period that offsets it, and return the smaller of each pair.
 
     Args:
-        periods: The open periods of the month.
-        account: Consider only the pairs that include this account. None for all pairs.
+        periods: The month's open periods.
+        account: If set, only pairs that include this account are considered.
     """
     by_account = {(period.person_id, period.account): period for period in periods}
 
@@ -254,10 +254,10 @@ def _print_periods(
     periods: Sequence[months_pb.Period],
     zone: tzinfo,
 ) -> None:
-    """Print those of the periods that belong to an account."""
+    """Print a table of the periods that belong to ``account``."""
     periods = [period for period in periods if period.account == account]
     is_client = account == types_pb.ACCOUNT_CLIENT
-    # Show the column "paid at once" only if a period has such an amount.
+    # Show the "paid at once" column only if it is non-zero for some period.
     has_paid_at_once = any(period.amounts.paid_at_once for period in periods)
 
     title = f"{month.month}: {_TITLES[account]}"

@@ -70,7 +70,7 @@ def place(
     as_json: options.Json = False,
 ) -> None:
     """Place a job on behalf of a client. The event log records that you entered it."""
-    # The options are named like the columns of `gig job import`, so they can be parsed as one row of a spreadsheet.
+    # The options have the same names as the `gig job import` columns, so they can be parsed as a spreadsheet row.
     cells = {key: text for key, text in locals().items() if key in COLUMNS and text}
 
     with server.client(changes=True) as operator:
@@ -111,7 +111,7 @@ def place(
 
 
 def _check_client_id(operator: OperatorClient, client_id: str) -> None:
-    """End the command if --client is a client's name rather than an ID, because that would bill a new account."""
+    """Exit if --client is a client's name rather than an ID, because that would bill a new account."""
     profiles = operator.call(ListProfilesRequest(role="client", text=client_id, page_size=500)).profiles
     matches = [profile.person_id for profile in profiles if tidy(profile.display_name) == tidy(client_id)]
     if matches and all(profile.person_id != client_id for profile in profiles):
@@ -119,7 +119,7 @@ def _check_client_id(operator: OperatorClient, client_id: str) -> None:
 
 
 def _get_option_name(key: str) -> str:
-    """Return the option for a key of COLUMNS, or for another field of the request."""
+    """Return the option name that corresponds to a COLUMNS key or request field."""
     if key.startswith("spec.stops"):
         return "--stop"
 
@@ -250,7 +250,7 @@ def _print_import(result: job_service_pb.ImportJobsResponse, zone: tzinfo) -> No
 
 
 def _print_row_notes(row: job_service_pb.ImportedRow, zone: tzinfo) -> None:
-    """Print how a row differs from its job, and how its addresses differ from those on the map."""
+    """Print how a row differs from the existing job, and any addresses that the geocoder did not match exactly."""
     for difference in row.differences:
         old = _format_value(difference.field, difference.old, row.fare.currency_code, zone)
         new = _format_value(difference.field, difference.new, row.fare.currency_code, zone)
@@ -264,7 +264,7 @@ def _print_row_notes(row: job_service_pb.ImportedRow, zone: tzinfo) -> None:
 
 
 def _format_times_and_amounts(row: job_service_pb.ImportedRow, zone: tzinfo) -> str:
-    """Return the times and amounts of a row, one in each line."""
+    """Format a row's times and amounts, one per line."""
     spec = row.spec
     lines = []
     for name in ("pickup_after", "pickup_before", "dropoff_after", "dropoff_before"):
@@ -281,7 +281,7 @@ def _format_times_and_amounts(row: job_service_pb.ImportedRow, zone: tzinfo) -> 
 
 
 def _format_value(key: str, text: str, currency_code: str, zone: tzinfo) -> str:
-    """Return a value of a RowDifference for people."""
+    """Format a RowDifference value for display."""
     if key == "cash":
         return money.format_money(int(text), currency_code)
     if text and key.endswith(("_after", "_before")):
@@ -290,7 +290,7 @@ def _format_value(key: str, text: str, currency_code: str, zone: tzinfo) -> str:
 
 
 def format_place(place: types_pb.Place) -> str:
-    """Return the name or address of a place, or else its position."""
+    """Return a place's name or address, falling back to its coordinates."""
     if name := place.label or place.address:
         return name
     if place.HasField("position"):

@@ -35,7 +35,7 @@ from services.cli.operate.finding import to_dict
 from services.cli.output import print_table
 from services.cli.policy_preview import print_preview
 
-# Wall seconds to wait for a preview, which replays 30 days at low priority.
+# Timeout for a preview, in wall-clock seconds. It is long because a preview replays 30 days at low priority.
 PREVIEW_TIMEOUT_S = 300.0
 
 policy_app = typer.Typer(help="Show, compare or publish policies.", no_args_is_help=True)
@@ -143,7 +143,7 @@ def publish(
         new.time_zone = time_zone or new.time_zone or latest.time_zone or old.time_zone
         policies.validate_policy(new, name)
 
-        # The market rejects another currency.
+        # Skip the merge if the currency differs, because the market will reject the policy anyway.
         if file_id and (update or not overwrite) and new.currency_code == old.currency_code:
             past = client.call(ComparePolicyRequest(file_id=file_id))
             merged = merge_policies(past.file_policy, new, latest)
@@ -173,7 +173,7 @@ def publish(
         effective_time = None
         wait = timedelta(days=notice)
         if wait > old.notice_period.ToTimedelta():  # otherwise, the server computes the time from the notice period
-            # Use the market's clock, which may be ahead of this machine's, because it runs faster in demonstrations.
+            # Use the market's clock, which runs faster in demos and so may be ahead of this machine's.
             effective_time = timestamp(timestamp_us(client.market().time) + round(wait.total_seconds() * SECOND))
         request = SetPolicyRequest(policy=new, effective_time=effective_time, based_on=latest, file_id=file_id)
         response = client.call(request)
@@ -188,7 +188,7 @@ def publish(
 
 
 def _fetch_preview(server: RunningServer, policy: policy_pb.Policy) -> PolicyPreview:
-    """Return the policy's preview. If that fails, warn and return an empty one, so that publishing still works."""
+    """Fetch the policy's preview. On failure, warn and return an empty one, so that publishing still works."""
     with server.client(timeout_s=PREVIEW_TIMEOUT_S) as client:
         try:
             with Console(stderr=True).status("Repricing the last 30 days"):
@@ -200,12 +200,12 @@ def _fetch_preview(server: RunningServer, policy: policy_pb.Policy) -> PolicyPre
 
 
 def _compute_file_id(path: Path) -> str:
-    """Return the id by which the log knows a file. A path can name a person, so the log gets only its digest."""
+    """Return the file's ID for the event log. The path is hashed because it may contain a person's name."""
     return hashlib.sha256(bytes(path.resolve())).hexdigest()
 
 
 def _reject_conflicts(name: str, rows: list[tuple[str, str, str, str]], *, is_new_path: bool) -> None:
-    """List the conflicts and end the command, if there are any."""
+    """If there are any conflicts, list them and exit with an error."""
     if rows:
         _show_rows(f"{name} conflicts with changes that were made elsewhere, or may have been:", rows)
         if is_new_path:
@@ -229,7 +229,7 @@ def _show_rows(title: str, rows: list[tuple[str, str, str, str]]) -> None:
 
 
 def _confirm_update(name: str, *, can_ask: bool) -> None:
-    """End the command, unless an operator at a terminal agrees to update the file."""
+    """Ask for confirmation to update the file. Exit if the user declines or cannot be prompted."""
     question = f"Copy them into {name}, keep your own edits, and publish it?"
     if not (can_ask and sys.stdin.isatty() and typer.confirm(question)):
         text = "nothing is published. Add --update to copy these changes into the file, or --overwrite to undo them"
@@ -237,14 +237,14 @@ def _confirm_update(name: str, *, can_ask: bool) -> None:
 
 
 def _update_file(name: str, old: policy_pb.Policy, new: policy_pb.Policy, *, dry_run: bool) -> policy_pb.Policy:
-    """Write the changes from ``old`` to ``new`` into a file, and return ``new``. End the command if that fails."""
+    """Apply the changes between ``old`` and ``new`` to a policy file and return ``new``. Exit if that fails."""
     text = write_changes(Path(name).read_text("utf-8-sig"), old, new)
     written = policy_pb.Policy()
     with suppress(PolicyError):
         written = policies.parse(text, name)
 
     written.time_zone = new.time_zone
-    if written != new:  # for example, floors can come from a statute instead of the file
+    if written != new:  # for example, pay floors can come from a statute instead of the file
         fail(f"{name} cannot be updated automatically: copy these changes into it, and publish it again", FAILED)
 
     if not dry_run:

@@ -19,7 +19,7 @@ zones_app = typer.Typer(help="Validate and repair GeoJSON zone files.", no_args_
 
 File = Annotated[Path, typer.Argument(metavar="FILE", help="GeoJSON zone file.", show_default=False)]
 Out = Annotated[Path | None, typer.Option("--repair", metavar="OUT", help="Write the repaired document to this file.")]
-# This text identifies violations that cannot be repaired, because a repair would change the area too much.
+# Identifies violations that cannot be repaired because the repair would change the zone's area too much.
 TOO_LARGE = "a repair changes its area"
 HINT = "Draw these geometries again: a repair would change their area by 0.01 % or more."
 

@@ -84,7 +84,7 @@ async def backup(
 
 
 def _find_backup(folder: Path) -> Path | None:
-    """Return the newest backup in a folder, or the folder itself if it is one backup. Raises BackupError."""
+    """Return ``folder`` if it is itself a backup, otherwise the newest backup in it, or None. Raises BackupError."""
     if not folder.exists():
         raise BackupError(f"{folder} does not exist: mount its disk, or correct the path")
 
@@ -95,7 +95,7 @@ def _find_backup(folder: Path) -> Path | None:
 
 
 async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
-    """Restore the newest backup into a temporary PostgreSQL, and check each market's log, ledger and pay tables."""
+    """Restore the newest backup into a temporary database and check each market's log, ledger and pay projections."""
     path = _find_backup(folder)
     if path is None:
         raise BackupError(f"{folder} holds no backup")
@@ -176,7 +176,7 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
 
 
 async def _restore_log_files(folder: Path, settings: Settings, until: int | None, *, as_json: bool) -> None:
-    """Restore a backup of version 0.3.0."""
+    """Restore a backup made by version 0.3.0, which contains only the event log."""
     parts = find_parts(folder, settings.named_market, until)
     if not parts:
         of_market = f" of market {settings.named_market!r}" if settings.named_market else ""
@@ -210,7 +210,7 @@ def _check_until(until: int, last_sequence: int) -> None:
 
 
 def _build_serve_command(settings: Settings, market_ids: Collection[str], paths: Mapping[str, Path | str]) -> str:
-    """Return the command that serves restored markets. ``paths``: the files that they need, by setting."""
+    """Build the `gig serve` command for the restored markets. ``paths`` maps setting names to the files they need."""
     command = ["gig", "serve"]
     plain = resolve({}, settings.file)
     is_same_database = (plain.database_url, plain.data_dir) == (settings.database_url, settings.data_dir)
@@ -218,7 +218,7 @@ def _build_serve_command(settings: Settings, market_ids: Collection[str], paths:
         return shlex.join(command)
 
     if settings.database_url:
-        # The real URL may contain a password.
+        # Use a placeholder, because the real URL may contain a password.
         command += ["--database-url", "URL"]
     command += ["--data-dir", str(settings.data_dir), "--market", ",".join(market_ids)]
     for name, path in paths.items():
@@ -235,7 +235,7 @@ def _report(
     *,
     as_json: bool,
 ) -> None:
-    """Say how far a market is restored, and what to do. Fail if its log has faults, or files are damaged."""
+    """Print the restore point and next steps. Exit with an error if the log has faults or any files are damaged."""
     first_faults = [*damaged.values(), *verifier.first_violations]
     fault_count = len(damaged) + verifier.violation_count
 

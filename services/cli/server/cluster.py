@@ -37,7 +37,7 @@ STATES = {
     bus_pb.MARKET_STATE_MOVING: "moving",
     bus_pb.MARKET_STATE_LOADING: "loading",
 }
-# The table names at most this many markets for each process and state.
+# Maximum number of markets listed per process and state.
 MAX_MARKETS_NAMED = 8
 
 Market = Annotated[str, typer.Argument(metavar="MARKET", help="Market ID.")]
@@ -138,7 +138,7 @@ def _get_process_ids(presences: Iterable[bus_pb.Presence]) -> list[str]:
 
 
 def _format_markets(presence: bus_pb.Presence) -> str:
-    """Return the markets of a process by state, for example ``serving paris; standing by lyon, nice``."""
+    """Format a process's markets by state, for example ``serving paris; standing by lyon, nice``."""
     parts = []
     for state, text in STATES.items():
         ids = sorted(status.market_id for status in presence.markets if status.state == state)
@@ -150,7 +150,7 @@ def _format_markets(presence: bus_pb.Presence) -> str:
 
 # --- gig edge
 
-# The settings that concern markets and their logs. An edge has options for all other settings.
+# Settings for markets and their logs, which do not apply to an edge. `gig edge` exposes all the other settings.
 WORKER_SETTINGS = (
     "database_url",
     "backups",

@@ -102,13 +102,13 @@ async def _print_events(client: Client, filters: list[str], since: timedelta | i
 
 
 async def warn_of_unpublished(client: Client, markets: list[str]) -> None:
-    """Warn of markets without events. The id may be a typo, or the market may not have started yet."""
+    """Warn about markets with no published events. The ID may be mistyped, or the market may not have started yet."""
     for market_id in await find_unpublished_markets(client.jetstream(), markets):
         warn(f"--market {market_id}: the feed has published no events of this market yet; check the id")
 
 
 def validate_markets(markets: list[str] | None) -> list[str]:
-    """Return the ids of markets from an option. An invalid id ends the command."""
+    """Validate and return the --market IDs, exiting with a usage error if any is invalid."""
     for market_id in markets or ():
         if not re.fullmatch(MARKET, market_id):
             fail(f"--market {market_id}: an id {PATTERNS[MARKET]}", USAGE)
@@ -116,7 +116,7 @@ def validate_markets(markets: list[str] | None) -> list[str]:
 
 
 def parse_kinds(text: str | None) -> list[str]:
-    """Return the kinds of events from an option. An unknown kind ends the command."""
+    """Parse a comma-separated list of event kinds, exiting with a usage error if any is unknown."""
     kinds = [kind.strip() for kind in text.split(",")] if text else []
     for kind in kinds:
         if kind not in EVENT_KINDS:
@@ -132,7 +132,7 @@ def _parse_format(text: str) -> Format:
 
 
 def _parse_since(text: str | None) -> timedelta | int | None:
-    """Parse --since: a duration before now, or the sequence of an event."""
+    """Parse --since as either a duration to look back or an event sequence number."""
     if text is None:
         return None
 

@@ -42,7 +42,7 @@ from services.runtime.settings import FILE, parse_map_centre
 
 T = TypeVar("T")
 
-# The question for each option, in the order of asking. It is also the option's help.
+# The prompt for each option, in the order they are asked. Each also serves as the option's help text.
 QUESTIONS = {
     "city": "Name of your city or village",
     "time_zone": "Time zone",
@@ -65,7 +65,7 @@ QUESTIONS = {
     "extract": "OpenStreetMap extract for streets and addresses (.osm.pbf file, optional)",
     "centre": "Map centre if there is no extract: latitude,longitude",
 }
-# The options that a non-interactive run may omit, with their defaults. An empty default means the suggested reply.
+# Options that a non-interactive run may omit, with their defaults. An empty default falls back to the suggested answer.
 OPTIONAL = {
     "goods": "",
     "riders_pay": "account",
@@ -79,13 +79,13 @@ OPTIONAL = {
     "extract": "",
     "centre": "",
 }
-# Only currencies of about the euro's value get a suggested price.
+# A price is suggested only for currencies worth roughly as much as the euro.
 SUGGESTED_PRICES = dict.fromkeys(("EUR", "USD", "GBP", "CHF", "CAD", "AUD", "NZD", "SGD"), "6.00")
-# The suggested price of a km, as a share of the price of a job.
+# The suggested price per km, as a fraction of the price per job.
 KM_SHARE = 0.2
-# The suggested pay, as a share of the price without tax.
+# The suggested pay, as a fraction of the price before tax.
 PAY_SHARE = 0.8
-# The length of the job on which pay and price are compared.
+# The trip distance used to check that pay does not exceed the price.
 TYPICAL_KM = 3
 
 
@@ -131,7 +131,7 @@ def init(
     if hourly_wage is not None and paid_by == "job":
         fail("--hourly-wage is only for --paid-by hour", USAGE)
     if not paid_by:
-        # Without --hourly-wage this is None, so that the interview can ask.
+        # Without --hourly-wage, this stays None, so that the user is prompted.
         paid_by = "hour" if hourly_wage else hourly_wage
 
     interview = Interview(
@@ -178,7 +178,7 @@ def init(
 
 
 def _confirm_replacement(folder: Path, *, force: bool) -> None:
-    """End the command if the folder already has the files of a market, unless the user agrees to replace them."""
+    """Exit if the directory already contains a market's files, unless the user agrees to replace them."""
     paths = (folder / FILE, folder / POLICY_FILE, get_network_folder(folder / ROADS))
     existing_paths = [path for path in paths if path.exists()]
     if force or not existing_paths:
@@ -190,7 +190,7 @@ def _confirm_replacement(folder: Path, *, force: bool) -> None:
 
 
 def _provide_postgres(folder: Path) -> None:
-    """Install PostgreSQL if the machine has none. Warn about what else would keep it from starting."""
+    """Install PostgreSQL if it is missing, and warn about anything else that would prevent it from starting."""
     if closed_folder := SystemUser.choose().find_closed_folder(folder.resolve()):
         warn(
             f"PostgreSQL does not run as root, and its user cannot enter {closed_folder}. Before you start the "
@@ -214,7 +214,7 @@ def _has_terminal() -> bool:
 
 
 class Interview:
-    """Takes each value from its option, or asks for it if the option is None."""
+    """Reads each value from its command-line option, prompting for any that were not given."""
 
     def __init__(self, options: Mapping[str, str | None]) -> None:
         unused_rate = "pay" if options["paid_by"] == "hour" else "hourly_wage"
@@ -227,13 +227,13 @@ class Interview:
         self._is_interactive = bool(missing)
 
     def ask(self, name: str, parse: Callable[[str], T], suggestion: str | None = None, *, prompt: bool = True) -> T:
-        """Return the value of an option, or ask for it.
+        """Return an option's parsed value, prompting for it if necessary.
 
         Args:
             name: A key of QUESTIONS.
-            parse: Converts the text, or raises ValueError with what it must be. The question then comes again.
-            suggestion: The default reply.
-            prompt: If false, the suggestion applies unless an option gives the value.
+            parse: Parses the answer. If it raises ValueError, the message is shown and the prompt is repeated.
+            suggestion: The default answer.
+            prompt: If False, use the suggestion instead of prompting when the option was not given.
         """
         text = self._options[name]
         if text is None:
@@ -255,7 +255,7 @@ class Interview:
 
 
 def _ask_choices(interview: Interview, folder: Path) -> Choices:
-    """Ask for all choices. The map comes last, because preparing an extract takes minutes."""
+    """Collect all of the choices. The map comes last, because preparing an extract takes minutes."""
     ask = interview.ask
     city = ask("city", _parse_name)
     zone = ask("time_zone", _parse_time_zone, find_similar_zone(city) or _find_local_zone())
@@ -284,7 +284,7 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
     hourly_wage = ask("hourly_wage", parse_positive_amount) if is_hourly else 0
     dispatch = ask("dispatch", partial(_parse_choice, "assign", "propose"), "assign", prompt=is_hourly)
 
-    # A market that pays by the hour still needs rates per job, because a courier's profile can choose pay by the job.
+    # A market that pays by the hour still needs per-job rates, because a courier's profile can specify pay by the job.
     tax_factor = 1 + tax_basis_points / 10_000
     share = PAY_SHARE / tax_factor
     is_free = not (price or price_per_km)
@@ -342,7 +342,7 @@ def _find_local_zone() -> str | None:
 
 
 def _locate_time_zone(zone: str) -> tuple[str, str]:
-    """Return the country of a time zone and the position of its city. UTC has no country, and lies in Greenwich."""
+    """Return a time zone's country code and city coordinates. Zones such as UTC have no country and use Greenwich."""
     table = resources.files("tzdata.zoneinfo").joinpath("zone.tab").read_text("utf-8-sig")
     # ISO 6709: a sign, degrees, minutes, and sometimes seconds.
     row = re.search(rf"^(\w\w)\t([+-]\d\d)(\d\d)\d*([+-]\d\d\d)(\d\d)\d*\t{re.escape(zone)}\s", table, re.MULTILINE)
@@ -357,7 +357,7 @@ def _locate_time_zone(zone: str) -> tuple[str, str]:
     return row[1], ",".join(coordinates)
 
 
-# --- Replies
+# --- Parsing answers
 
 
 def _parse_name(text: str) -> str:
@@ -410,7 +410,7 @@ def _parse_vehicles(kind: Kind, text: str) -> list[types_pb.VehicleType.ValueTyp
     by_name = {value_name(types_pb.VehicleType, vehicle): vehicle for vehicle in market_folder.get_capacities(kind)}
 
     words = re.sub("cargo[ -]", "cargo_", text.lower()).replace(",", " ").split()
-    names = dict.fromkeys(words)  # without duplicates, in order
+    names = dict.fromkeys(words)  # deduplicate, preserving order
     if not names or names.keys() - by_name:
         raise ValueError(f"must be one or more of {', '.join(by_name)}")
     return [by_name[name] for name in names]
@@ -444,7 +444,7 @@ def _get_profiles(vehicles: Sequence[types_pb.VehicleType.ValueType]) -> list[Pr
 
 
 def _prepare_backups(folder: Path, text: str) -> str:
-    """Create and mark the folder for backups, and return its absolute path, or an empty string without one."""
+    """Create and mark the backup directory and return its absolute path, or an empty string if none was given."""
     if not text:
         return ""
 
@@ -457,7 +457,7 @@ def _prepare_backups(folder: Path, text: str) -> str:
 
 
 def _prepare_map(folder: Path, vehicles: Sequence[types_pb.VehicleType.ValueType], extract: str) -> bool:
-    """Prepare roads, addresses and streets, and return whether there is an extract. Raises RoadsError."""
+    """Build the roads, addresses and street map from an extract. Return False if none was given. Raises RoadsError."""
     if not extract:
         return False
 

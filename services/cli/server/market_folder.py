@@ -17,7 +17,7 @@ from services.backoffice.addresses.words import split_words
 POLICY_FILE = "policy.toml"
 DATA_DIR = "data"
 ROADS = "map/streets"
-# The largest amount of a policy, in minor units.
+# The largest amount allowed in a policy, in minor units.
 MAX_AMOUNT = 1_000_000_000
 
 # Each kind of market is also the name of the preset that its policy extends.
@@ -26,16 +26,16 @@ Kind = Literal["delivery", "rides"]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Choices:
-    """What the founder of a market has chosen. Amounts are in minor units.
+    """The user's answers to `gig init`. Amounts are in minor units.
 
     Attributes:
-        tax: In hundredths of a percent.
-        has_map: Whether the folder has a prepared extract.
-        centre: The setting map_centre, if the folder has no extract.
-        hourly_wage: 0 if couriers are paid by the job.
-        propose: Whether the market only proposes a courier with an hourly wage, and an operator assigns the job.
-        paid_in_car: Whether riders usually pay their driver.
-        backups: The folder for backups, or an empty string.
+        tax: The tax rate, in basis points.
+        has_map: Whether a map was prepared from an OpenStreetMap extract.
+        centre: The value for the map_centre setting, used if there is no map.
+        hourly_wage: The gross hourly wage, or 0 if couriers are paid by the job.
+        propose: Whether hourly couriers are only proposed for jobs, leaving the assignment to an operator.
+        paid_in_car: Whether riders usually pay the driver directly.
+        backups: The backup directory, or an empty string to disable backups.
     """
 
     city: str
@@ -60,7 +60,7 @@ class Choices:
 
     @property
     def market_id(self) -> str:
-        """Return an id such as sant-julia, or main for a name without Latin letters."""
+        """Return the city name as a slug, such as "sant-julia", or "main" if it has no Latin letters or digits."""
         name = " ".join(split_words(self.city))
         slug = "-".join(re.findall("[a-z0-9]+", name))
         return slug[:64] or "main"
@@ -108,7 +108,7 @@ map_centre = "{{centre}}\""""
 
 
 def render_settings(choices: Choices, profiles: Sequence[str]) -> str:
-    """Return the file of settings. ``profiles``: the names of the road profiles that the vehicles need."""
+    """Render the settings file. ``profiles`` lists the routing profiles that the market's vehicles need."""
     options = "".join(f" --profile {name}" for name in profiles)
     map_template = WITH_MAP if choices.has_map else WITHOUT_MAP
 
@@ -226,7 +226,7 @@ RIDE_PAYMENTS = """\
 rides_paid_in_car = {}  # what forms and imports propose; each ride can differ
 taximeter = false  # if true, prices are estimates, and drivers enter the amount on their meter
 """
-# What differs between the kinds of markets.
+# Template values that depend on the kind of market.
 VALUES_BY_KIND: dict[Kind, dict[str, object]] = {
     "delivery": {
         "job_kind": "JOB_KIND_DELIVERY",
@@ -249,21 +249,21 @@ allowance = "{allowance_s}s\"""",
         "matching": '[matching]\nmax_reach = "1800s"  # the longest drive to a pickup',
     },
 }
-# Limits of amounts are multiples of the price of a job of this length, so that they suit any currency.
+# Monetary limits are multiples of the price for a job of this distance, so that they suit any currency.
 TYPICAL_KM = 5
-# The limit of an expense, as a multiple of that price.
+# The limit per expense, as a multiple of that price.
 EXPENSE_LIMIT_FACTOR = 3
-# The limit of cash and of compensation, as a multiple of that price.
+# The limit on cash and on compensation, as a multiple of that price.
 MONEY_LIMIT_FACTOR = 50
 
 
 def render_policy(choices: Choices) -> str:
-    """Return the policy file. It states or removes each amount of its preset, so it is valid in any currency."""
+    """Render the policy file. It overrides or removes every amount in its preset, so it is valid in any currency."""
     typical_price = choices.price + TYPICAL_KM * choices.price_per_km
     if not typical_price:  # a free service still refunds expenses
         typical_price = max(choices.pay + TYPICAL_KM * choices.pay_per_km, choices.hourly_wage, 1)
     jobs = "Deliveries" if choices.kind == "delivery" else "Rides"
-    # Prefer a vehicle with the road profile of cars, then that of bicycles.
+    # Prefer a vehicle with the car routing profile, then one with the bicycle profile.
     priced_vehicle = min(choices.vehicles, key=lambda vehicle: PROFILES[vehicle])
 
     kind_values = dict(VALUES_BY_KIND[choices.kind])
@@ -301,14 +301,14 @@ def render_policy(choices: Choices) -> str:
 
 
 def _format_late_fee(choices: Choices) -> str:
-    """Return the terms of a client's late cancellation. In a free service, the platform pays the courier for it."""
+    """Format the terms for a client's late cancellation. In a free service, the platform compensates the courier."""
     if choices.price or choices.price_per_km:
         return f"fee_minor_units = {choices.pay}, courier_share_basis_points = 10000"
     return f"compensation_minor_units = {choices.pay}"
 
 
 def get_capacities(kind: Kind) -> dict[types_pb.VehicleType.ValueType, types_pb.Load]:
-    """Return the vehicles that can do the jobs of a kind of market, each with what it carries."""
+    """Return the capacity of each vehicle type that is suitable for this kind of market."""
     rows = policies.preset(kind).capacities
     return {row.vehicle_type: row.capacity for row in rows if kind == "delivery" or row.capacity.persons}
 

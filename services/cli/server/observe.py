@@ -91,7 +91,7 @@ async def _find_program() -> str:
 
 
 def _find_server(settings: Settings) -> prometheus.ScrapeTarget:
-    """Return the server's port for metrics, or else its HTTP port. End the command if neither is of use."""
+    """Return the scrape target: the metrics address if set, otherwise the HTTP address. Exit if it cannot be used."""
     if settings.run_prometheus and not settings.prometheus_url:
         fail("run_prometheus: this server runs Prometheus itself. Open the tab Measures at its desk", USAGE)
 

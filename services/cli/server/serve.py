@@ -31,7 +31,7 @@ def serve(settings: Settings) -> None:
 
 
 def run_server(main: Callable[[], Coroutine[Any, Any, None]]) -> None:
-    """Run a process that serves calls, with logging. End the command if the process loses a market."""
+    """Set up logging and run a server process. Exit with an error if a market fails unexpectedly."""
     logs.set_up()
     try:
         with rare_collections():

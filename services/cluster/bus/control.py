@@ -19,7 +19,7 @@ from services.runtime.settings import NAME
 
 log = logging.getLogger(__name__)
 
-# Wall seconds that an operator waits for a worker. Handing over a large market takes a few seconds.
+# How long an operator waits for a worker, in wall-clock seconds. Handing over a large market takes a few seconds.
 COMMAND_TIMEOUT_S = 60.0
 
 # A JSON object.
@@ -31,13 +31,13 @@ async def send_command(connection: Client, worker_id: str, name: str, **argument
     """Send a command to a worker, and return its response.
 
     Raises:
-        WrongState: The worker refuses the command.
+        WrongState: The worker rejects the command.
         MarketUnavailable: The worker does not respond.
     """
     request = json.dumps({"command": name, **arguments}).encode()
     try:
         if not re.fullmatch(NAME, worker_id):
-            raise nats.errors.NoRespondersError  # NATS would use another subject, or none
+            raise nats.errors.NoRespondersError  # the ID would form a different or invalid NATS subject
         message = await connection.request(subjects.control(worker_id), request, timeout=COMMAND_TIMEOUT_S)
     except nats.errors.NoRespondersError:
         raise MarketUnavailable("WORKER_UNKNOWN", f"there is no worker {worker_id!r}: see gig cluster status") from None
@@ -55,7 +55,7 @@ async def send_command(connection: Client, worker_id: str, name: str, **argument
 
 
 async def receive_commands(connection: Client, worker_id: str, handlers: Mapping[str, Handler]) -> None:
-    """Carry out the commands that arrive. ``handlers``: maps each command name to the function that runs it."""
+    """Subscribe to a worker's commands. ``handlers`` maps each command name to the function that runs it."""
 
     async def receive(message: Msg) -> None:
         response = await _carry_out(message.data, handlers)
@@ -75,6 +75,6 @@ async def _carry_out(data: bytes, handlers: Mapping[str, Handler]) -> Record:
         return await handlers[name](**request)
     except DispatchError as error:
         return {"error": error.message}
-    except Exception as error:  # the operator gets a response for every command
+    except Exception as error:  # the operator must get a response to every command
         log.error("the command %s has failed: %s", name, redacted_traceback(error))
         return {"error": f"the command has failed ({type(error).__name__}): see the worker's log"}

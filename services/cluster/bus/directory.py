@@ -30,30 +30,30 @@ from services.runtime.tasks import run_together, wait_for
 log = logging.getLogger(__name__)
 
 BUCKET = "gig-markets"
-# The stream of the bucket, and the beginning of the subjects of its keys.
+# The bucket's underlying stream, and the subject prefix for its keys.
 STREAM = f"KV_{BUCKET}"
 KEYS = f"$KV.{BUCKET}."
-# The JetStream domain in which deploy/nats/permissions.conf shows the bucket to the operator.
+# The JetStream domain through which deploy/nats/permissions.conf exposes the bucket to the operator.
 DOMAIN = "directory"
-# The NATS error code for a stream that has no further message.
+# The NATS error code for "no message found".
 NO_MESSAGE = 10037
-# Wall seconds between two requests for new entries.
+# The polling interval for new entries, in wall-clock seconds.
 READ_EVERY_S = 0.25
-# Copies of the bucket in a cluster of servers.
+# The bucket's replication factor in a NATS cluster.
 REPLICAS = 3
-# Wall seconds until the next attempt, if JetStream cannot be reached.
+# The retry delay when JetStream is unreachable, in wall-clock seconds.
 RETRY_S = 1.0
-# After this many wall seconds, a process assumes that it knows all markets, even of workers that started with it.
+# After this many wall-clock seconds, a process assumes it has seen every market, even on workers that started with it.
 SETTLED_AFTER_S = 5.0
 
 
 class NatsDirectory(Directory):
-    """Keeps the entries that it has read, so that calls do not need JetStream. ``run`` watches for changes.
+    """A directory that caches its entries, so that RPCs do not depend on JetStream. ``run`` watches for changes.
 
     Args:
         connection: An open connection to NATS.
-        may_write: Whether this process may create the bucket. The others wait for it.
-        domain: The JetStream domain of the bucket, if it has one.
+        may_write: Whether this process may create the bucket. If not, it waits for the bucket to exist.
+        domain: The bucket's JetStream domain, if any.
     """
 
     def __init__(self, connection: Client, *, may_write: bool, domain: str | None = None) -> None:
@@ -62,7 +62,7 @@ class NatsDirectory(Directory):
         self._began_s = monotonic()
         self._jetstream: JetStreamContext = connection.jetstream(domain=domain)
 
-        # Entries of this process that are not stored yet.
+        # This process's entries that have not been written to the bucket yet.
         self._unsaved: dict[str, MarketEntry] = {}
         self._changed = asyncio.Event()
         # Set when a heartbeat shows that the bucket may have a new entry.
@@ -75,13 +75,13 @@ class NatsDirectory(Directory):
         return monotonic() - self._began_s >= SETTLED_AFTER_S
 
     async def put(self, entry: MarketEntry) -> None:
-        """Store an entry soon. Until JetStream can be reached, only this process knows it."""
+        """Queue an entry to be stored. Until JetStream is reachable, it is visible only to this process."""
         await super().put(entry)
         self._unsaved[entry.market_id] = entry
         self._changed.set()
 
     def note(self, market_id: str, worker_id: str = "", epoch: int = 0) -> None:
-        """Add what the heartbeat of a worker says about a market. ``worker_id``: empty while no worker serves it."""
+        """Update a market's entry from a worker's heartbeat. ``worker_id`` is empty if no worker is serving it."""
         existing = self.markets.get(market_id)
         if existing is None or existing.epoch < epoch:
             self._outdated.set()
@@ -89,7 +89,7 @@ class NatsDirectory(Directory):
             self.markets[market_id] = MarketEntry(market_id, worker_id, epoch, area)
 
     async def run(self) -> None:
-        """Watch the bucket and store entries until cancelled. Continue whenever JetStream can be reached again."""
+        """Watch the bucket and store entries until cancelled, retrying whenever JetStream is unreachable."""
         has_warned = False
 
         while True:
@@ -99,7 +99,7 @@ class NatsDirectory(Directory):
                 await run_together(self._watch(), self._store(bucket))
             except (BucketNotFoundError, NotFoundError):
                 await asyncio.sleep(RETRY_S)  # the first worker creates it
-            except Exception as error:  # an unexpected error must not end the watch either
+            except Exception as error:  # keep watching, even after an unexpected error
                 if not has_warned:
                     log.warning(
                         "JetStream does not respond: the markets stay as they are known (%s)", type(error).__name__
@@ -108,7 +108,7 @@ class NatsDirectory(Directory):
                 await asyncio.sleep(RETRY_S)
 
     async def remove(self, market_id: str) -> None:
-        """Remove the entry of a market that no longer exists. Raises NotFound."""
+        """Remove the entry for a market that no longer exists, raising NotFound if there is no such entry."""
         try:
             bucket = await self._open_bucket()
             await bucket.get(subjects.escape_market_id(market_id))
@@ -127,7 +127,7 @@ class NatsDirectory(Directory):
             return await self._create_bucket()
 
     async def _create_bucket(self) -> KeyValue:
-        """Create the bucket with as many copies as the servers allow."""
+        """Create a replicated bucket, falling back to a single replica if the servers reject it."""
         try:
             return await self._jetstream.create_key_value(KeyValueConfig(BUCKET, replicas=REPLICAS))
         except nats.errors.Error:
@@ -166,13 +166,13 @@ class NatsDirectory(Directory):
 
 
 async def open_operator_directory(connection: Client) -> NatsDirectory:
-    """Return the directory as an operator reaches it: in its own domain, or without one on servers that have none."""
+    """Open the directory for an operator, using its JetStream domain if the servers have one."""
     try:
         await connection.request(f"$JS.{DOMAIN}.API.STREAM.INFO.{STREAM}", timeout=RETRY_S)
     except nats.errors.NoRespondersError:
         return NatsDirectory(connection, may_write=False)
     except nats.errors.TimeoutError:
-        pass  # the domain exists, and JetStream has no leader now
+        pass  # the domain exists, but JetStream currently has no leader
     return NatsDirectory(connection, may_write=False, domain=DOMAIN)
 
 
@@ -194,5 +194,5 @@ async def _put(bucket: KeyValue, entry: MarketEntry) -> None:
         try:
             await bucket.update(key, value, last=revision)
         except KeyWrongLastSequenceError:
-            continue  # another worker has stored an entry meanwhile
+            continue  # another worker stored an entry in the meantime
         return

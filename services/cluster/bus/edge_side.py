@@ -27,20 +27,20 @@ from services.cluster.bus.presence import SILENCE_S, Peers, Processes, was_inter
 from services.cluster.bus.sending import BusMetrics, Sender
 from services.runtime.tasks import wait_for
 
-# --- One call or stream
+# --- Individual RPCs
 
 # Flow control: the edge buffers at most this many responses of a stream, and grants more credit after reading half.
 WINDOW = 32
-# Wall seconds after which a worker refuses a request that was held up on its way, because its caller may have gone.
-# If the caller still waits, the edge sends it again.
+# A worker rejects a request that spent longer than this in transit (in wall-clock seconds), because the caller may have
+# given up. If the caller is still waiting, the edge retries it.
 MAX_TRANSIT_S = SILENCE_S
 
-# Sends a frame of an open call to its worker. The second argument: whether the frame may be delayed for batching.
+# Sends a frame for an open RPC to its worker. The second argument is whether the frame may be delayed for batching.
 Send = Callable[[bus_pb.EdgeFrame, bool], None]
 
 
 def _build_first_frame(number: int, kind: bus_pb.EdgeFrameKind.ValueType, call: Call[Any]) -> bus_pb.EdgeFrame:
-    """Return the frame that begins a call."""
+    """Build the frame that starts an RPC."""
     request = call.request
     if kind == bus_pb.EDGE_FRAME_KIND_CONNECT:
         request = courier_pb.ConnectRequest(hello=request)
@@ -63,32 +63,32 @@ def _build_first_frame(number: int, kind: bus_pb.EdgeFrameKind.ValueType, call: 
 
 
 def _to_error(frame: bus_pb.WorkerFrame, market_id: str) -> FailedCall | NotServed:
-    """Return the error that ends a call after this frame."""
+    """Convert an RPC's final frame to the error that the caller receives."""
     if frame.kind == bus_pb.WORKER_FRAME_KIND_FAILURE:
         return FailedCall(status_pb2.Status.FromString(frame.body))
     return NotServed(market_id)
 
 
 class Outgoing(Protocol):
-    """A call in progress.
+    """An in-flight RPC.
 
     Attributes:
-        market_id: The market that it went to.
-        worker_id: Its worker, once known.
+        market_id: The market that it was sent to.
+        worker_id: The worker handling it, or empty until that is known.
     """
 
     market_id: str
     worker_id: str
 
     def receive(self, frame: bus_pb.WorkerFrame) -> bool:
-        """Take a frame from the worker. Return whether the call has ended."""
+        """Handle a frame from the worker, and return whether the RPC has finished."""
 
     def lose(self) -> None:
-        """End the call, because its worker or the connection to it is lost."""
+        """Fail the RPC because the worker, or the connection to it, has been lost."""
 
 
 class OutgoingRequest:
-    """A unary call. ``response`` gets its result."""
+    """A unary RPC. ``response`` is a future for its result."""
 
     def __init__(self, market_id: str) -> None:
         self.market_id = market_id
@@ -109,14 +109,14 @@ class OutgoingRequest:
 
 
 class OutgoingStream:
-    """A call with a stream of responses."""
+    """A server-streaming RPC."""
 
     def __init__(self, market_id: str, number: int, send: Send) -> None:
         self.market_id = market_id
         self.worker_id = ""
         self._number = number
         self._send = send
-        # At most WINDOW responses, because the worker waits for credit.
+        # Never contains more than WINDOW responses, because the worker waits for credit.
         self._received: asyncio.Queue[bytes | Exception | None] = asyncio.Queue()
         self._received_count = 0
 
@@ -137,7 +137,7 @@ class OutgoingStream:
         self._received.put_nowait(NotServed(self.market_id))
 
     async def responses(self) -> AsyncGenerator[bytes, None]:
-        """Yield the responses. Raises FailedCall or NotServed."""
+        """Yield the responses, raising FailedCall or NotServed if the stream fails."""
         read_count = 0
         while (response := await self._received.get()) is not None:
             if isinstance(response, Exception):
@@ -152,7 +152,7 @@ class OutgoingStream:
 class OutgoingConnection:
     """A courier's stream. Implements services.calls.worker.CourierConnection.
 
-    ``cancel``: ends the call.
+    ``cancel`` is a callback that cancels the RPC.
     """
 
     def __init__(self, market_id: str, number: int, send: Send, outbox: Outbox, cancel: Callable[[], None]) -> None:
@@ -191,7 +191,7 @@ class OutgoingConnection:
         await self._welcomed
 
     async def handle(self, message: courier_pb.ConnectRequest) -> None:
-        """Send a message to the worker. Its acknowledgement comes through the outbox."""
+        """Send a message to the worker. The acknowledgement arrives through the outbox."""
         self._send_frame(
             bus_pb.EDGE_FRAME_KIND_MESSAGE, message.SerializeToString(), may_delay=message.HasField("locations")
         )
@@ -216,13 +216,13 @@ class OutgoingConnection:
             self._welcomed.set_result(None)
 
 
-# --- All calls of an edge
+# --- Multiplexing
 
 
 class EdgeSide:
-    """Sends calls to workers, and matches their responses to the calls.
+    """Sends RPCs to workers and matches incoming responses to them.
 
-    ``routes``: the worker of each market, with its epoch.
+    ``routes`` maps each market ID to its worker ID and epoch.
     """
 
     def __init__(self, connection: Client, edge_id: str, directory: NatsDirectory, metrics: BusMetrics) -> None:
@@ -234,18 +234,18 @@ class EdgeSide:
             connection, lambda frames: bus_pb.EdgeFrames(edge_id=edge_id, frames=frames), lambda: self._requests
         )
 
-        # Unary calls in progress.
+        # The number of unary RPCs in flight.
         self._requests = 0
-        # Each process counts from a random number, so that a late frame of an earlier process with the same name
-        # matches no call of this one.
+        # Start numbering at a random value, so that a late frame meant for an earlier process with the same name
+        # cannot match one of this process's RPCs.
         self._numbers = itertools.count(secrets.randbits(63))
         self._open: dict[int, Outgoing] = {}
-        # The same calls by market, because thousands of streams can be open when one market moves.
+        # The open RPCs indexed by market, because thousands of streams can be open when one market moves.
         self._by_market: defaultdict[str, dict[int, Outgoing]] = defaultdict(dict)
-        # Calls without any response yet, and those that had none at the last check either.
+        # RPCs that have no response yet, and those that had no response at the last check.
         self._unanswered: set[int] = set()
         self._overdue: set[int] = set()
-        # Those of them that their worker has begun.
+        # RPCs that the worker has reported as started.
         self._begun: set[int] = set()
 
         self.workers = Peers()
@@ -254,7 +254,7 @@ class EdgeSide:
         self._worker_announced: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
 
     async def start(self) -> None:
-        """Receive responses and heartbeats."""
+        """Subscribe to responses and heartbeats."""
         responses = subjects.responses(self._edge_id)
         await self._connection.subscribe(responses, cb=self._receive)
         await self._connection.subscribe(subjects.no_responders(self._edge_id, "*"), cb=self._on_unserved)
@@ -317,7 +317,7 @@ class EdgeSide:
         await wait_for(self._worker_announced[market_id], timeout_s)
 
     def remove_silent_workers(self) -> None:
-        """End the calls of workers that send no heartbeats."""
+        """Fail the RPCs and drop the routes of workers whose heartbeats have timed out."""
         for presence in self.workers.remove_silent():
             self._lose(self._find_calls(presence.process_id))
             for market_id, (worker_id, _) in list(self.routes.items()):
@@ -325,10 +325,10 @@ class EdgeSide:
                     del self.routes[market_id]
 
     def check_unanswered(self) -> None:
-        """Ask the workers about the calls that have had no response since the last check.
+        """Ask the workers about RPCs that have had no response since the last check.
 
-        NATS can drop a message without notice, for example while its servers learn of a new subscription. If a call or
-        its response was dropped, the worker has no such call in progress and says so. The edge then sends it again.
+        NATS can silently drop a message, for example while a new subscription propagates between servers. If a request
+        or its response was dropped, the worker replies that it has no such RPC in flight, and the edge retries it.
         """
         for number in self._overdue & self._unanswered:
             check = bus_pb.EdgeFrame(number=number, kind=bus_pb.EDGE_FRAME_KIND_CHECK, report_begin=True)
@@ -336,7 +336,7 @@ class EdgeSide:
         self._overdue = set(self._unanswered)
 
     def lose_all(self) -> None:
-        """End all calls, because the connection to the bus was interrupted and frames may be lost."""
+        """Fail all open RPCs, because the bus connection was interrupted and frames may have been lost."""
         self._lose(list(self._open))
 
     def _begin(self, number: int, outgoing: Outgoing, frame: bus_pb.EdgeFrame) -> None:
@@ -353,13 +353,13 @@ class EdgeSide:
             self._lose([number])
 
     def _cancel(self, number: int) -> None:
-        """Tell the worker that nobody waits for the rest of a call, unless the call has ended."""
+        """Cancel an RPC on its worker, unless it has already finished."""
         if number in self._open:
             self._send_to_worker(bus_pb.EdgeFrame(number=number, kind=bus_pb.EDGE_FRAME_KIND_CANCEL), may_delay=False)
             self._forget(number)
 
     def _forget(self, number: int) -> None:
-        """Remove a call that has ended. May be called twice."""
+        """Stop tracking a finished RPC. This is safe to call more than once."""
         self._unanswered.discard(number)
         self._begun.discard(number)
         outgoing = self._open.pop(number, None)
@@ -367,7 +367,7 @@ class EdgeSide:
             del self._by_market[outgoing.market_id][number]
 
     def _send_to_worker(self, frame: bus_pb.EdgeFrame, may_delay: bool) -> None:
-        """Send a further frame of an open call to the worker that carries it out."""
+        """Send a follow-up frame for an open RPC to the worker handling it."""
         outgoing = self._open.get(frame.number)
         if outgoing is None:
             return
@@ -377,7 +377,7 @@ class EdgeSide:
             self._sender.add(subjects.worker(worker_id), frame, may_delay=may_delay)
 
     def _get_worker(self, market_id: str) -> str:
-        """Return the worker of a market according to heartbeats, or to the directory if none has arrived yet."""
+        """Return a market's worker according to the heartbeats, falling back to the directory."""
         if market_id in self.routes:
             return self.routes[market_id][0]
         entry = self._directory.markets.get(market_id)
@@ -388,7 +388,7 @@ class EdgeSide:
         for frame in batch.frames:
             outgoing = self._open.get(frame.number)
             if outgoing is None or _is_stale(outgoing, batch.worker_id, frame):
-                # Nobody waits for this worker. End its stream, which an earlier edge with this name may have begun.
+                # Nobody wants this frame. Cancel its stream, which an earlier edge with this name may have opened.
                 if frame.kind == bus_pb.WORKER_FRAME_KIND_ANSWER and frame.order:
                     cancel = bus_pb.EdgeFrame(number=frame.number, kind=bus_pb.EDGE_FRAME_KIND_CANCEL)
                     self._sender.add(subjects.worker(batch.worker_id), cancel)
@@ -404,7 +404,7 @@ class EdgeSide:
                 self._forget(frame.number)
 
     async def _on_unserved(self, message: Msg) -> None:
-        """End a market's calls when NATS reports that no worker receives them. The edge sends them again."""
+        """Fail a market's RPCs when NATS reports that there are no responders, so that the edge retries them."""
         market_id = subjects.unescape_market_id(message.subject.rpartition(".")[2])
         self._lose(list(self._by_market[market_id]))
 
@@ -419,10 +419,10 @@ class EdgeSide:
             if status.state == bus_pb.MARKET_STATE_SERVING:
                 self._note_route(status.market_id, presence.process_id, status.epoch)
             elif status.market_id not in self._directory.markets:
-                self._directory.note(status.market_id)  # its calls wait until a worker has loaded it
+                self._directory.note(status.market_id)  # its requests wait until a worker has loaded it
 
     def _note_route(self, market_id: str, worker_id: str, epoch: int) -> None:
-        """Note which worker serves a market. Calls that went to an earlier worker must be sent again."""
+        """Record which worker serves a market, and fail RPCs sent to a previous worker so that they are retried."""
         if market_id in self.routes:
             _, known_epoch = self.routes[market_id]
             if known_epoch >= epoch:
@@ -431,7 +431,7 @@ class EdgeSide:
         self.routes[market_id] = worker_id, epoch
         self._directory.note(market_id, worker_id, epoch)
 
-        # This includes calls sent before the first heartbeat, because it is unknown which worker received them.
+        # This includes RPCs sent before the first heartbeat, because any worker might have received them.
         calls = self._by_market[market_id]
         self._lose([number for number, outgoing in calls.items() if outgoing.worker_id != worker_id])
 
@@ -442,7 +442,7 @@ class EdgeSide:
         return [number for number, outgoing in self._open.items() if outgoing.worker_id == worker_id]
 
     def _lose(self, numbers: list[int]) -> None:
-        """End calls that did not reach their worker, or whose responses may be lost, and cancel them on the worker."""
+        """Cancel and fail RPCs that did not reach their worker or whose responses may have been lost."""
         for number in numbers:
             outgoing = self._open[number]
             self._cancel(number)
@@ -450,10 +450,10 @@ class EdgeSide:
 
 
 def _is_stale(outgoing: Outgoing, worker_id: str, frame: bus_pb.WorkerFrame) -> bool:
-    """Return whether a frame comes from a worker other than the one that the call was sent to.
+    """Return whether a frame comes from a worker other than the one that the RPC was sent to.
 
-    For some seconds, a worker that has lost its market gets the calls too, and refuses them. A unary response is never
-    stale, because a worker sends it only while it owns the market.
+    A worker that has lost its market keeps receiving requests for a few seconds, and rejects them. A unary response is
+    never stale, because a worker sends one only while it owns the market.
     """
     is_response = frame.kind == bus_pb.WORKER_FRAME_KIND_ANSWER and isinstance(outgoing, OutgoingRequest)
     return outgoing.worker_id not in ("", worker_id) and not is_response

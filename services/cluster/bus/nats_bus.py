@@ -31,18 +31,18 @@ from services.runtime.tasks import end_tasks
 
 # --- The bus
 
-# The role of processes that serve markets. Processes of other roles only send calls to markets.
+# The role of processes that serve markets. Processes with other roles only send requests to markets.
 WORKER = "worker"
 
 
 class NatsBus:
-    """The bus of one process of a cluster.
+    """A cluster process's connection to the bus.
 
     Args:
         connection: An open connection to NATS.
-        reconnected: Set after each reconnection.
-        process_id: The name of this process, unique in the cluster.
-        role: A worker serves markets. All other roles only call them.
+        reconnected: An event that is set after each reconnection.
+        process_id: This process's name, which must be unique in the cluster.
+        role: This process's role. Workers serve markets, and all other roles only send requests to them.
     """
 
     def __init__(self, connection: Client, reconnected: asyncio.Event, process_id: str, role: ProcessRole) -> None:
@@ -54,11 +54,11 @@ class NatsBus:
         self._edge = EdgeSide(connection, process_id, self.directory, self.metrics)
         self._worker = WorkerSide(connection, self.heartbeat)
         self._tasks: list[asyncio.Task[None]] = []
-        # Fails with an error when this process can no longer take part in the cluster.
+        # Fails with NatsError when this process can no longer participate in the cluster.
         self.lost: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     async def start(self) -> None:
-        """Receive messages and announce this process."""
+        """Subscribe to messages and start sending heartbeats."""
         side = self._worker if self.heartbeat.presence.role == WORKER else self._edge
         await side.start()
 
@@ -87,7 +87,7 @@ class NatsBus:
 
     @property
     def is_connected(self) -> bool:
-        """Return whether this process has a connection to a NATS server, as far as it knows."""
+        """Return whether the NATS client currently considers itself connected."""
         return self.connection.is_connected
 
     async def request(self, market_id: str, call: Call[Any]) -> bytes:
@@ -100,7 +100,7 @@ class NatsBus:
         return self._edge.connect(market_id, call, outbox)
 
     def accepting(self, market_id: str) -> bool:
-        """Return whether a worker serves the market, as far as this process knows."""
+        """Return whether a worker is serving the market, according to the latest heartbeats."""
         return market_id in self._edge.routes
 
     async def wait_for_worker(self, market_id: str, timeout_s: float) -> None:
@@ -112,20 +112,20 @@ class NatsBus:
         return subscription
 
     async def subscribe(self, subject: str, receive: Callable[[Msg], Awaitable[None]]) -> Subscription:
-        """Call ``receive`` with each message to the subject."""
+        """Subscribe to a subject, calling ``receive`` for each message."""
         subscription = await self.connection.subscribe(subject, cb=receive)
-        # The server knows the subscription once it has responded.
+        # Wait for a round trip, so that the server has registered the subscription.
         await flush_all(self.connection)
         return subscription
 
     async def receive_commands(self, handlers: Mapping[str, Handler]) -> None:
-        """Carry out the commands of operators. ``handlers``: maps each command name to its function."""
+        """Subscribe to operator commands. ``handlers`` maps each command name to its function."""
         await receive_commands(self.connection, self.heartbeat.presence.process_id, handlers)
 
     async def wait_until_lost(self, after_s: float) -> None:
-        """Return once no NATS server has responded for ``after_s`` wall seconds.
+        """Wait until no NATS server has responded for ``after_s`` wall-clock seconds.
 
-        Time in which this process was too busy to read a response does not count.
+        Time during which this process was too busy to read a response does not count.
         """
         every_s = after_s / 4
         silent_s = 0.0
@@ -136,14 +136,14 @@ class NatsBus:
             silent_s += every_s
 
     async def wait_until_reached(self) -> None:
-        """Return once a NATS server responds."""
+        """Wait until a NATS server responds."""
         while not await self._probe(HEARTBEAT_INTERVAL_S):
             continue
 
     async def _probe(self, limit_s: float) -> bool:
-        """Return whether a server responds within ``limit_s`` wall seconds. A failure takes the full time."""
+        """Return whether a server responds within ``limit_s`` wall-clock seconds. A failure takes the full time."""
         deadline_s = monotonic() + limit_s
-        if self.is_connected:  # otherwise flush would return at once
+        if self.is_connected:  # otherwise flush would return immediately
             with suppress(nats.errors.Error, OSError, TimeoutError):
                 async with asyncio.timeout(limit_s):
                     await self.connection.flush()
@@ -153,7 +153,7 @@ class NatsBus:
         return False
 
     async def _watch_reconnects(self) -> None:
-        """After each lost connection, let edges begin their open calls again, because frames may be lost."""
+        """After each reconnection, make the edges retry their open RPCs, because frames may have been lost."""
         while True:
             await self._reconnected.wait()
             self._reconnected.clear()
@@ -163,7 +163,7 @@ class NatsBus:
             self._edge.lose_all()
 
     async def _watch_peers(self) -> None:
-        """Notice processes that send no heartbeats, and calls that are lost."""
+        """Periodically check for a closed connection, missed heartbeats and lost RPCs."""
         while True:
             await asyncio.sleep(HEARTBEAT_INTERVAL_S)
             if self.connection.is_closed:
@@ -173,7 +173,7 @@ class NatsBus:
             self._worker.remove_silent_edges()
 
     async def _detect_duplicate_name(self, message: Msg) -> None:
-        """Detect an older process with the same name. The older process keeps running, and this one must end."""
+        """Detect an older process with the same name. The older process keeps running, and this one must exit."""
         start_time = bus_pb.Presence.FromString(message.data).start_time
         presence = self.heartbeat.presence
         if (start_time.seconds, start_time.nanos) < (presence.start_time.seconds, presence.start_time.nanos):
@@ -194,11 +194,11 @@ MAX_PAYLOAD = 8_000_000
 
 @asynccontextmanager
 async def join_cluster(settings: ClusterSettings, process_id: str, role: ProcessRole) -> AsyncIterator[NatsBus]:
-    """Take part in the cluster during the block.
+    """Join the cluster for the duration of the block.
 
     Raises:
-        NatsError: No server can be reached, or a server has unsuitable settings.
-        SettingsError: A file in the settings is invalid.
+        NatsError: No server is reachable, or a server is misconfigured.
+        SettingsError: A file specified in the settings is invalid.
     """
     reconnected = asyncio.Event()
     connection = await connect_nats(settings, process_id, reconnected.set)
@@ -214,7 +214,7 @@ async def join_cluster(settings: ClusterSettings, process_id: str, role: Process
 
 
 def _check_servers(connection: Client, role: ProcessRole) -> None:
-    """Raise NatsError if the servers do not accept what a process of this role sends."""
+    """Raise NatsError if the servers' permissions or payload limit are too restrictive for this role."""
     if is_forbidden(connection.last_error):
         raise NatsError(
             f"this user of the NATS servers may not do what a process of the role {role} does: set nats to the URL "
@@ -231,7 +231,7 @@ def _check_servers(connection: Client, role: ProcessRole) -> None:
 async def announce_process(
     connection: Client, settings: ClusterSettings, role: ProcessRole, port: int
 ) -> AsyncIterator[None]:
-    """Send heartbeats during the block, for a process that neither calls nor serves markets. ``port``: for HTTP."""
+    """Send heartbeats during the block, for a process that does not call or serve markets. ``port`` is for HTTP."""
     heartbeat = Heartbeat(
         connection, build_presence(settings.process_name, role, get_advertised_address(settings, port))
     )

@@ -20,40 +20,40 @@ from services.runtime.garbage import around_full_collection
 from services.runtime.nats import flush_all
 from services.runtime.tasks import wait_for
 
-# Wall seconds between two heartbeats.
+# The interval between heartbeats, in wall-clock seconds.
 HEARTBEAT_INTERVAL_S = 0.5
-# Wall seconds of silence after which a process counts as lost. A busy process can be late.
+# The heartbeat timeout in wall-clock seconds. It leaves room for a busy process to be late.
 SILENCE_S = 3.0
-# The same for a process that has announced a full garbage collection.
+# The heartbeat timeout for a process that has announced a full garbage collection.
 COLLECTION_SILENCE_S = 20.0
-# Wall seconds for which the list of processes keeps a lost one, so that monitoring notices the loss.
+# How long a lost process stays in the process list, in wall-clock seconds, so that monitoring notices the loss.
 LOST_FOR_S = 600.0
 
 ProcessRole = Literal["edge", "worker", "feed", "operator"]
 
-# Random, so that a time on the clock of one process is far from the times of all others.
+# A random offset, so that a time on one process's clock cannot be mistaken for a time on another's.
 _CLOCK_START_MS = secrets.randbits(62)
 
 
 def read_clock_ms() -> int:
-    """Return the time on this process's own clock, which its heartbeats announce."""
+    """Return the time on this process's own clock, which it includes in its heartbeats."""
     return _CLOCK_START_MS + int(monotonic() * 1000)
 
 
 def build_presence(process_id: str, role: ProcessRole, http_address: str = "") -> bus_pb.Presence:
-    """Return the heartbeat message of a process that starts now."""
+    """Build the heartbeat message for a process, with the current time as its start time."""
     start_time = Timestamp()
     start_time.GetCurrentTime()
     return bus_pb.Presence(process_id=process_id, role=role, http_address=http_address, start_time=start_time)
 
 
 def was_interrupted(previous: bus_pb.Presence, current: bus_pb.Presence) -> bool:
-    """Return whether a process has restarted or lost its connection between two heartbeats, so that frames are lost."""
+    """Return whether a process restarted or reconnected between two heartbeats, so frames may have been lost."""
     return previous.connection != current.connection or previous.start_time != current.start_time
 
 
 class Heartbeat:
-    """Announces this process. Change ``presence`` and call ``announce`` to report a change at once."""
+    """Sends this process's heartbeats. To publish a change immediately, update ``presence`` and call ``announce``."""
 
     def __init__(self, connection: Client, presence: bus_pb.Presence) -> None:
         self._connection = connection
@@ -65,9 +65,9 @@ class Heartbeat:
         """Announce the state of a market on this worker.
 
         Args:
-            market_id: The market.
-            state: Its new state. UNSPECIFIED removes the market from the heartbeat.
-            epoch: The epoch of its log writer; 0 keeps the last announced one.
+            market_id: The market's ID.
+            state: The market's new state. UNSPECIFIED removes it from the heartbeat.
+            epoch: The log writer's epoch, or 0 to keep the last announced value.
         """
         markets = self.presence.markets
         entry = next((market for market in markets if market.market_id == market_id), None)
@@ -81,7 +81,7 @@ class Heartbeat:
         self.announce()
 
     def set_progress(self, market_id: str, epoch: int, sequence: int, *, stalled: bool = False) -> None:
-        """Let the next heartbeat say how far this worker has written a market's log, and if it cannot go on."""
+        """Set a market's log position, and whether its writer has stalled, for the next heartbeat to report."""
         for market in self.presence.markets:
             if market.market_id == market_id:
                 market.epoch = epoch
@@ -110,10 +110,10 @@ class Heartbeat:
 
     @asynccontextmanager
     async def _announce_collection(self) -> AsyncIterator[None]:
-        """Tell the other processes not to treat this one as lost while the block pauses it."""
+        """Warn other processes of a garbage collection pause, so that they do not consider this one lost."""
         self.presence.is_collecting = True
         try:
-            with suppress(nats.errors.Error, OSError, TimeoutError):  # without the bus, nobody would hear of it
+            with suppress(nats.errors.Error, OSError, TimeoutError):  # if the bus is down, there is nobody to warn
                 async with asyncio.timeout(SILENCE_S):
                     await self._publish()
                     await flush_all(self._connection)
@@ -123,7 +123,7 @@ class Heartbeat:
             self.announce()
 
     async def end(self) -> None:
-        """Announce that this process is shutting down cleanly, so that it does not count as lost."""
+        """Announce that this process is shutting down cleanly, so that it is not reported as lost."""
         self.presence.draining = True
         await self._publish()
 
@@ -134,7 +134,7 @@ class Heartbeat:
 
 
 class Peers:
-    """The other processes of one role.
+    """Tracks the liveness of other processes that have a particular role.
 
     Args:
         clock: Returns monotonic seconds.
@@ -149,28 +149,28 @@ class Peers:
 
     @property
     def present(self) -> Mapping[str, bus_pb.Presence]:
-        """Return the latest heartbeat of each process that is not lost."""
+        """Return the latest heartbeat from each live process."""
         return {process_id: presence for process_id, (presence, _) in self._heard.items()}
 
     def add(self, presence: bus_pb.Presence) -> bus_pb.Presence | None:
-        """Store a heartbeat, and return the one before it."""
+        """Store a heartbeat, and return the process's previous one, if any."""
         previous = self._heard.get(presence.process_id)
         self._heard[presence.process_id] = presence, self._clock()
         return None if previous is None else previous[0]
 
     def to_clock_ms(self, process_id: str, time_s: float) -> int:
-        """Return a time that the clock of a present process has certainly reached at ``time_s`` on this one's.
+        """Convert the local monotonic time ``time_s`` to a lower bound for the same instant on a live peer's clock.
 
-        The clocks need not agree. A heartbeat that arrived late only makes the result earlier.
+        The clocks need not be synchronised. A delayed heartbeat only makes the result earlier.
         """
         presence, heard_s = self._heard[process_id]
         return presence.clock_ms + int((time_s - heard_s) * 1000)
 
     def remove_silent(self) -> Iterator[bus_pb.Presence]:
-        """Remove processes that have been silent for too long, and yield their last heartbeat.
+        """Remove processes whose heartbeats have timed out, and yield the last heartbeat of each.
 
-        Call it every HEARTBEAT_INTERVAL_S. If a call is late, this process was too busy to read heartbeats, and that
-        time does not count.
+        Call this every HEARTBEAT_INTERVAL_S. A late call means that this process was too busy to read heartbeats, so
+        the delay does not count towards the timeout.
         """
         now_s = self._clock()
         busy_s = max(now_s - self._checked_s - 2 * HEARTBEAT_INTERVAL_S, 0.0)
@@ -186,9 +186,9 @@ class Peers:
 
 
 class Processes:
-    """The latest heartbeat of each process of the cluster. ``clock``: monotonic seconds.
+    """The latest heartbeat from each process in the cluster. ``clock`` returns monotonic seconds.
 
-    Heartbeats are decoded only when someone asks for the list, because thousands can arrive in a second.
+    Heartbeats are decoded only when the list is requested, because thousands can arrive per second.
     """
 
     def __init__(self, clock: Callable[[], float] = monotonic) -> None:
@@ -200,7 +200,7 @@ class Processes:
         self._heard[message.subject] = message.data, self._clock()
 
     def list_known(self) -> list[bus_pb.Presence]:
-        """Return the processes that run and those that were lost a short time ago, sorted by role and name."""
+        """Return the running and recently lost processes, sorted by role and name."""
         now_s = self._clock()
         processes = []
         for subject, (data, heard_s) in list(self._heard.items()):

@@ -27,11 +27,11 @@ REQUEST_BUCKETS_S = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5)
 
 
 class BusMetrics(Collector):
-    """The traffic of this process on the bus.
+    """Metrics for this process's bus traffic.
 
     Attributes:
-        reconnects: How often this process reconnected.
-        requests: Seconds of unary calls, by market.
+        reconnects: The number of times that this process has reconnected.
+        requests: The round-trip time of unary RPCs in seconds, by market.
     """
 
     def __init__(self) -> None:
@@ -47,13 +47,13 @@ class BusMetrics(Collector):
 # --- Sending
 
 
-# The most bytes of frames that one message batches. A larger frame has a message of its own.
+# The maximum total size of the frames in a batch. A larger frame is sent in its own message.
 MAX_BATCH_BYTES = 256 * 1024
-# The most wall seconds that a frame with ``may_delay`` waits, so that it can share a message with other frames.
+# The longest that a ``may_delay`` frame waits to be batched with others, in wall-clock seconds.
 MAX_DELAY_S = 0.02
-# With this many calls in progress, every frame waits to be batched.
+# With at least this many RPCs in flight, every frame is delayed for batching.
 MIN_CALLS_TO_GATHER = 4
-# Wall seconds that frames wait under such load. The short delay saves CPU time.
+# The batching delay under such load, in wall-clock seconds. The short delay saves CPU time.
 GATHER_S = 0.001
 
 
@@ -62,7 +62,7 @@ F = TypeVar("F", bus_pb.EdgeFrame, bus_pb.WorkerFrame)
 
 @dataclass(slots=True)
 class _Batch(Generic[F]):
-    """Frames that share a message. ``reply``: where the NATS server reports that nobody receives it."""
+    """Frames that share a message. ``reply`` is the subject on which NATS reports that there are no responders."""
 
     frames: list[F]
     reply: str
@@ -70,12 +70,12 @@ class _Batch(Generic[F]):
 
 
 class Sender(Generic[F]):
-    """Sends the frames of a process in order.
+    """Sends a process's frames in order.
 
     Args:
         connection: An open connection to NATS.
-        to_message: Returns the message that holds some frames.
-        in_progress: Returns the number of open calls.
+        to_message: Wraps a list of frames in a message.
+        in_progress: Returns the number of RPCs in flight.
     """
 
     def __init__(
@@ -89,7 +89,7 @@ class Sender(Generic[F]):
         self._timer: asyncio.TimerHandle | None = None
 
     def add(self, subject: str, frame: F, *, reply: str = "", may_delay: bool = False) -> None:
-        """Send a frame to a subject. A frame with ``may_delay`` may wait a little for others, which saves messages."""
+        """Queue a frame for a subject. With ``may_delay``, it may wait briefly to be batched with others."""
         batches = self._waiting.get(subject)
         if batches is None:
             batches = self._waiting[subject] = [_Batch([], reply)]
@@ -116,7 +116,7 @@ class Sender(Generic[F]):
             await self.flush()
 
     async def flush(self) -> None:
-        """Send all frames that wait."""
+        """Send all queued frames."""
         self._wake.clear()
         if self._timer is not None:
             self._timer.cancel()
@@ -129,7 +129,7 @@ class Sender(Generic[F]):
                 await self._publish(subject, batch)
 
     async def _publish(self, subject: str, batch: _Batch[F]) -> None:
-        """Send a message. Lost frames are noticed when the connection is back."""
+        """Publish a batch. Failures are only logged, because lost frames are detected after reconnecting."""
         message = self._to_message(batch.frames).SerializeToString()
         try:
             await self._connection.publish(subject, message, batch.reply)

@@ -33,30 +33,30 @@ from services.cluster.bus.presence import Heartbeat, Peers, read_clock_ms
 from services.cluster.bus.sending import Sender
 from services.runtime.nats import flush_all
 
-# --- One call or stream
+# --- Individual RPCs
 
-# Reasons of MarketUnavailable after which another worker, or the same one a little later, can carry out the call.
+# MarketUnavailable reasons for which the RPC can be retried, either on another worker or shortly on the same one.
 RETRYABLE_REASONS = frozenset(
     {"MOVED", "STALE_WRITER", "NOT_ACCEPTING", "NOT_CONFIRMED", "STARTING", "MARKET_NOT_SERVED", "LOG_STALLED"}
 )
-# Bytes of the largest response. NATS refuses messages beyond `max_payload`, which must be larger.
+# The maximum response size. The NATS `max_payload` setting must be larger, or the server will reject the message.
 MAX_RESPONSE_BYTES = 7 << 20
 
 
 class Send(Protocol):
-    """Sends a frame to the edge of a call. A frame with ``may_delay`` may wait for others."""
+    """Sends a frame to the edge that made an RPC. With ``may_delay``, the frame may be delayed for batching."""
 
     def __call__(self, frame: bus_pb.WorkerFrame, *, may_delay: bool = False) -> None: ...
 
 
 @cache
 def get_request_class(method: str) -> type[Message]:
-    """Return the class of the requests of a method."""
+    """Return a method's request message class."""
     return EDGE_REQUESTS.get(method) or GetMessageClass(METHODS[method].input_type)
 
 
 def _parse_call(frame: bus_pb.EdgeFrame, request: Message) -> Call[Any]:
-    """Return the call that a frame begins. The caller is trusted, because only edges may send frames."""
+    """Build a Call from an RPC's first frame. The caller's identity is trusted, because only edges may send frames."""
     seconds_left = frame.seconds_left if frame.HasField("seconds_left") else None
     caller = Caller(
         Role(frame.role),
@@ -67,14 +67,14 @@ def _parse_call(frame: bus_pb.EdgeFrame, request: Message) -> Call[Any]:
         states_sign_in=frame.states_sign_in,
     )
 
-    language = frame.language if frame.language in CODES else ENGLISH.code  # the edge may have another version
+    language = frame.language if frame.language in CODES else ENGLISH.code  # the edge may run a different version
     return Call(
         frame.method, caller, request, seconds_left=seconds_left, traceparent=frame.traceparent, language=language
     )
 
 
 def build_error_frame(number: int, method: str, error: Exception) -> bus_pb.WorkerFrame:
-    """Return the frame that ends a call after an error."""
+    """Build the final frame for a failed RPC."""
     if isinstance(error, MarketUnavailable) and error.reason in RETRYABLE_REASONS:
         return bus_pb.WorkerFrame(number=number, kind=bus_pb.WORKER_FRAME_KIND_MOVED)
     return _build_status_frame(number, errors.failure_to_status(method, error))
@@ -85,7 +85,7 @@ def _build_status_frame(number: int, status: status_pb2.Status) -> bus_pb.Worker
 
 
 def _is_in_time(frame: bus_pb.EdgeFrame) -> bool:
-    """Return whether a unary call may still begin. A limit far ahead is a time on the clock of another worker."""
+    """Return whether a unary RPC may still start. A deadline far in the future refers to another worker's clock."""
     return not frame.begin_by_ms or 0 < (frame.begin_by_ms - read_clock_ms()) / 1000 < 2 * MAX_TRANSIT_S
 
 
@@ -95,7 +95,7 @@ def _report_begin(frame: bus_pb.EdgeFrame, send: Send) -> None:
 
 
 async def carry_out(market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Send) -> None:
-    """Carry out a unary call, unless it comes too late."""
+    """Execute a unary RPC, unless it arrived after its start deadline."""
     if not _is_in_time(frame):
         send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_MOVED))
         return
@@ -106,14 +106,14 @@ async def carry_out(market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Se
         response = await market_calls.respond(_parse_call(frame, request))
         if len(response) > MAX_RESPONSE_BYTES:
             raise errors.FailedCall(errors.too_large(len(response), MAX_RESPONSE_BYTES))
-    except Exception as error:  # the edge gets a status for every error
+    except Exception as error:  # every error must be reported to the edge
         send(build_error_frame(frame.number, frame.method, error))
     else:
         send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_ANSWER, body=response))
 
 
 class IncomingStream:
-    """A call with a stream of responses. The worker sends responses only while it has credit from the edge."""
+    """A server-streaming RPC. The worker sends responses only while it has flow control credit from the edge."""
 
     def __init__(self, market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Send) -> None:
         self._market_calls = market_calls
@@ -127,7 +127,7 @@ class IncomingStream:
                 self._credit.release()
 
     async def run(self) -> None:
-        """Send the responses. Cancel this to end the stream."""
+        """Send the responses. Cancel the task to close the stream."""
         frame = self._frame
         order = 0
 
@@ -140,14 +140,14 @@ class IncomingStream:
                     order += 1
                     kind = bus_pb.WORKER_FRAME_KIND_ANSWER
                     self._send(bus_pb.WorkerFrame(number=frame.number, kind=kind, order=order, body=response))
-        except Exception as error:  # the edge gets a status for every error
+        except Exception as error:  # every error must be reported to the edge
             self._send(build_error_frame(frame.number, frame.method, error))
         else:
             self._send(bus_pb.WorkerFrame(number=frame.number, kind=bus_pb.WORKER_FRAME_KIND_END, order=order))
 
 
 class IncomingConnection:
-    """A courier's stream. It is the outbox of the worker: services.calls.worker.Outbox."""
+    """A courier's stream. Implements services.calls.worker.Outbox on the worker."""
 
     def __init__(self, market_calls: MarketCalls, frame: bus_pb.EdgeFrame, send: Send) -> None:
         self._market_calls = market_calls
@@ -162,14 +162,14 @@ class IncomingConnection:
         self._frames.put_nowait(frame)
 
     async def run(self) -> None:
-        """Carry out the messages of the courier's app in order. Cancel this to close the stream."""
+        """Process the messages from the courier's app in order. Cancel the task to close the stream."""
         connection = None
         try:
             hello = courier_pb.ConnectRequest.FromString(self._frame.body).hello
             connection = self._market_calls.connect(_parse_call(self._frame, hello), self)
             await connection.welcome()
             await self._carry_out(connection)
-        except Exception as error:  # the edge gets a status for every error
+        except Exception as error:  # every error must be reported to the edge
             self._finish(build_error_frame(self._frame.number, self._frame.method, error))
         finally:
             if connection is not None:
@@ -180,7 +180,7 @@ class IncomingConnection:
         while (frame := await self._frames.get()) is not None:
             expected_order += 1
             if frame.order != expected_order:
-                raise NotServed("")  # a frame is missing: the edge begins again
+                raise NotServed("")  # a frame is missing, so make the edge reopen the stream
 
             if frame.kind == bus_pb.EDGE_FRAME_KIND_MESSAGE:
                 await connection.handle(courier_pb.ConnectRequest.FromString(frame.body))
@@ -211,21 +211,21 @@ class IncomingConnection:
             self._finish(build_error_frame(number, self._frame.method, reason))
 
     def _finish(self, frame: bus_pb.WorkerFrame) -> None:
-        """Send the last frame of the stream, and carry out no further message."""
+        """Send the stream's final frame, and stop processing messages."""
         if not self._ended:
             self._ended = True
             self._send(frame)
             self._frames.put_nowait(None)
 
 
-# --- All calls of a worker
+# --- Multiplexing
 
-# The edge and the number of a call.
+# Identifies an RPC by edge ID and RPC number.
 Key = tuple[str, int]
 
 
 class MarketOnBus:
-    """A market whose calls arrive here. ``close`` passes its open calls to the next worker."""
+    """A worker's subscription to a market's RPCs. ``close`` hands its open streams over to the next worker."""
 
     def __init__(self, side: WorkerSide, market_id: str, subscription: Subscription) -> None:
         self._side = side
@@ -236,7 +236,7 @@ class MarketOnBus:
         await self._side.end(self._market_id, self._subscription)
 
     async def give_up(self) -> None:
-        """End all calls at once, also while the bus or the database cannot be reached."""
+        """Abort all of the market's RPCs immediately, even if the bus or the database is unreachable."""
         await self._side.give_up(self._market_id, self._subscription)
 
 
@@ -253,14 +253,14 @@ class WorkerSide:
         )
 
         self._streams: dict[Key, IncomingStream | IncomingConnection] = {}
-        # The market and the task of each call in progress, including streams.
+        # The market and task for each RPC in flight, including streams.
         self._tasks: dict[Key, tuple[str, asyncio.Task[None]]] = {}
-        # Unknown calls that were cancelled a moment ago. A cancellation has another subject, and can overtake its call.
+        # Recently cancelled RPCs that have not arrived. A cancellation uses another subject and can overtake its RPC.
         self._cancelled: set[Key] = set()
         self.edges = Peers()
 
     async def start(self) -> None:
-        """Receive frames for open streams, and the heartbeats of edges."""
+        """Subscribe to follow-up frames for open RPCs, and to edge heartbeats."""
         subject = subjects.worker(self._worker_id)
         await self._connection.subscribe(subject, cb=self._receive_further)
         await self._connection.subscribe(subjects.EDGES, cb=self._on_edge_heartbeat)
@@ -270,13 +270,13 @@ class WorkerSide:
         await self._sender.run()
 
     async def serve(self, entry: MarketEntry, market_calls: MarketCalls) -> MarketOnBus:
-        """Receive the calls of a market, and announce it."""
+        """Subscribe to a market's RPCs, and announce that this worker is serving it."""
         subject = subjects.calls(entry.market_id)
         receive = partial(self._receive, entry.market_id, market_calls)
         subscription = await self._connection.subscribe(subject, cb=receive)
         try:
             await flush_all(self._connection)
-        except BaseException:  # also if the call is cancelled
+        except BaseException:  # including cancellation
             with suppress(nats.errors.Error):
                 await subscription.unsubscribe()
             raise
@@ -285,22 +285,22 @@ class WorkerSide:
         return MarketOnBus(self, entry.market_id, subscription)
 
     async def end(self, market_id: str, subscription: Subscription) -> None:
-        """Receive no more calls of a market, and let the edges continue its streams with the next worker."""
+        """Stop receiving a market's RPCs, and let the edges resume its streams on the next worker."""
         self._heartbeat.set_market(market_id, bus_pb.MARKET_STATE_MOVING)
-        await subscription.drain()  # calls that have arrived get their responses
-        await flush_all(self._connection)  # from now on, NATS notifies edges that their calls have no receiver
+        await subscription.drain()  # requests that have already arrived still get a response
+        await flush_all(self._connection)  # from now on, NATS reports "no responders" to the edges
         self._move([key for key in self._find_calls(market_id) if key in self._streams])
         await self._sender.flush()
 
     async def give_up(self, market_id: str, subscription: Subscription) -> None:
-        """Stop serving the calls of a market, and let the edges send all of them to the next worker."""
+        """Stop serving a market, and let the edges retry all of its RPCs on the next worker."""
         self._heartbeat.set_market(market_id, bus_pb.MARKET_STATE_GIVEN_UP)
         self._move(self._find_calls(market_id))
-        with suppress(nats.errors.Error):  # the connection has ended, and its subscriptions with it
+        with suppress(nats.errors.Error):  # a closed connection has already dropped its subscriptions
             await subscription.unsubscribe()
 
     def remove_silent_edges(self) -> None:
-        """End the streams of edges that send no heartbeats."""
+        """Abort the RPCs from edges whose heartbeats have timed out."""
         for presence in self.edges.remove_silent():
             self._end_calls(presence.process_id)
 
@@ -330,7 +330,7 @@ class WorkerSide:
             self._start(market_id, batch.edge_id, frame, stream.run())
 
     async def _receive_further(self, message: Msg) -> None:
-        """Pass a frame to its open call. If this worker does not know the call, the edge must begin it again."""
+        """Route follow-up frames to their open RPCs. If an RPC is unknown to this worker, the edge must retry it."""
         batch = bus_pb.EdgeFrames.FromString(message.data)
         for frame in batch.frames:
             key = batch.edge_id, frame.number
@@ -364,14 +364,14 @@ class WorkerSide:
         return [key for key, (call_market_id, _) in self._tasks.items() if call_market_id == market_id]
 
     def _move(self, keys: list[Key]) -> None:
-        """End calls, which their edges then send to the next worker."""
+        """Abort RPCs with a MOVED frame, so that their edges retry them on the next worker."""
         for edge_id, number in keys:
             self._send(edge_id, bus_pb.WorkerFrame(number=number, kind=bus_pb.WORKER_FRAME_KIND_MOVED))
             _, task = self._tasks[edge_id, number]
             task.cancel()
 
     def _end_calls(self, edge_id: str) -> None:
-        """End the calls of an edge that seems lost. If it still runs, it sends them again."""
+        """Abort the RPCs from an edge that appears to be lost. If it is still running, it will retry them."""
         self._move([key for key in self._tasks if key[0] == edge_id])
 
     def _send(self, edge_id: str, frame: bus_pb.WorkerFrame, *, may_delay: bool = False) -> None:

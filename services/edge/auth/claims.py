@@ -13,37 +13,37 @@ from dispatcher.core.ids import PSEUDONYM
 from dispatcher.core.roles import Role
 from services.calls.caller import PERSON_ID, sort_by_precedence
 
-# The audience of the tokens of `gig token`, and the claim that holds their role.
+# The audience and the role claim of tokens issued by `gig token`.
 AUDIENCE = "gig-dispatch"
 ROLE_CLAIM = "role"
-# A derived id begins with at most this many characters of its subject, and ends with 100 bits of its hash.
+# A derived ID starts with up to this many characters of the subject, and ends with 100 bits of the subject's hash.
 READABLE_LENGTH = 40
 HASH_LENGTH = 20
 DERIVED_ID = re.compile(rf".*\.sub-[a-z2-7]{{{HASH_LENGTH}}}")
 
 
 def subject_to_id(subject: str) -> str:
-    """Return the id of the person with this subject (sub). Different subjects have different ids.
+    """Map a token's subject (sub) to a person ID. Distinct subjects map to distinct IDs.
 
-    A subject that is a valid id is its own id. Any other gets a derived id, such as
-    ``auth0-5f7c.sub-w4gq2kzvtn3c7yhd5xab``. So does a subject that looks like a derived id or like the pseudonym of an
-    erased person, so that nobody can choose another person's id. Logs hold these ids: never change this function.
+    A subject that is a valid ID is used as is. Any other is mapped to a derived ID, such as
+    ``auth0-5f7c.sub-w4gq2kzvtn3c7yhd5xab``. So is a subject that looks like a derived ID or an erased person's
+    pseudonym, so that nobody can claim someone else's ID. These IDs are stored in event logs: never change the mapping.
     """
     if PERSON_ID.fullmatch(subject) and not DERIVED_ID.fullmatch(subject) and not PSEUDONYM.fullmatch(subject):
         return subject
 
     digest = hashlib.sha256(subject.encode("utf-8", "surrogatepass")).digest()
-    # Version 3.2 of Unicode is in every version of Python, so an upgrade changes no id.
+    # Every Python version ships Unicode 3.2, so IDs stay stable across upgrades.
     letters = unicodedata.ucd_3_2_0.normalize("NFKD", subject[:READABLE_LENGTH]).encode("ascii", "ignore").decode()
     readable = "-".join(re.findall(r"[A-Za-z0-9_@]+", letters))[:READABLE_LENGTH] or "person"
     return f"{readable}.sub-{b32encode(digest).decode().lower()[:HASH_LENGTH]}"
 
 
 def parse_roles(claims: Mapping[str, Any], path: str) -> tuple[Role, ...]:
-    """Return the known roles in the claim at a path, by precedence.
+    """Return the recognised roles in the claim at ``path``, in order of precedence.
 
-    The claim is a string of names that spaces separate, a list of names, or an object with the names as its keys,
-    where the value false denies a role. A name may begin with a slash, as the path of a group does.
+    The claim is a space-separated string, a list of names, or an object keyed by name, in which a value of false
+    denies the role. Names may have a leading slash, as group paths do.
     """
     value = _find_claim(claims, path)
     if isinstance(value, dict):
@@ -59,7 +59,7 @@ def parse_roles(claims: Mapping[str, Any], path: str) -> tuple[Role, ...]:
 
 
 def _find_claim(claims: Any, path: str) -> Any:
-    """Return the value at a path such as ``realm_access.roles``, or None. The names in a path may hold dots too."""
+    """Return the value at a dotted path such as ``realm_access.roles``, or None. Keys may themselves contain dots."""
     if not isinstance(claims, dict):
         return None
     if path in claims:

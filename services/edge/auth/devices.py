@@ -26,25 +26,25 @@ from services.calls.caller import ALL_MARKETS, EDGE, Caller
 from services.calls.device_tokens import CODE, KEY_PREFIXES, is_genuine, parse_device_id
 from services.calls.errors import FailedCall
 
-# Passes a request to a market. Raises KeyError for an unknown market.
+# Forwards a request to a market. Raises KeyError if the market is unknown.
 Ask = Callable[[str, SessionRequest, Caller], Awaitable[SessionResponse]]
-# Wall seconds for which a market's response about a sign-out, or its key, counts as current.
+# How long a market's sign-out status or key is considered fresh, in wall-clock seconds.
 FRESH_S = 2.0
 MAX_CACHED = 20_000
-# An invitation without a privileged role opens the page of the first of these roles that it has.
+# An invitation without a privileged role links to the page for its first matching role in this list.
 FIRST_PAGES = {Role.COURIER: "courier", Role.CLIENT: "orders", Role.REPRESENTATIVE: "measures"}
 
 
 class Devices:
-    """Checks the tokens of invited devices with their markets, and caches the responses.
+    """A verifier that checks invited devices' tokens with their markets and caches the responses.
 
     Args:
-        ask: Passes a request to a market.
-        charge: Counts a request under a name, and raises Exhausted after too many.
-        markets: Returns the ids of all markets.
+        ask: Forwards a request to a market.
+        charge: Counts a request against the named rate limit, and raises Exhausted if it is exceeded.
+        markets: Returns the IDs of all markets.
 
     Attributes:
-        url: The address of the pages, with which links begin.
+        url: The base URL of the web UI, used to build links.
     """
 
     def __init__(self, ask: Ask, charge: Callable[[str], None], markets: Callable[[], Iterable[str]]) -> None:
@@ -53,16 +53,16 @@ class Devices:
         self._markets = markets
         self.url = ""
 
-        # The market checks each call for a sign-out, so a token's caller can stay here until the token expires.
+        # The market checks every request for a sign-out, so a caller can safely be cached until their token expires.
         self._callers: OrderedDict[str, Caller] = OrderedDict()
-        # By market: the key for the check digits of its tokens, and when that key was last fetched (monotonic seconds).
+        # Each market's key for token check digits, and when it was last fetched (monotonic seconds).
         self._keys: dict[str, bytes] = {}
         self._key_asked_s: dict[str, float] = {}
-        # (market, caller) -> whether the caller is signed out, and when that was asked
+        # (market, caller) -> (whether the caller is signed out, time of the last check)
         self._sign_out_checks: OrderedDict[tuple[str, Caller], tuple[bool, float]] = OrderedDict()
 
     async def verify_token(self, token: str) -> Caller:
-        """Return the caller of a device's token. Raises Unauthenticated, Exhausted and MarketUnavailable."""
+        """Verify a device token and return its caller. Raises Unauthenticated, Exhausted or MarketUnavailable."""
         if token.startswith(CODE):
             raise Unauthenticated(
                 "TOKEN_INVALID", "this is the code of an invitation: exchange it with POST /session/token"
@@ -77,7 +77,7 @@ class Devices:
         return caller
 
     async def identify_invitee(self, code: str) -> Caller:
-        """Return whom the code of an invitation would sign in, without using it. Raises as ``verify_token`` does."""
+        """Return the caller for an invitation code without redeeming it. Raises the same errors as ``verify_token``."""
         _, caller = await self._fetch_session(code, SessionRequest(identify=code))
         return caller
 
@@ -88,23 +88,23 @@ class Devices:
         return ""
 
     def is_same_person(self, first: Caller, second: Caller) -> bool:
-        """Return whether two callers are one person. In different markets, the same id can name different people."""
+        """Return whether two callers are the same person. An ID may refer to different people in different markets."""
         shares_market = not set(self._list_markets(first)).isdisjoint(self._list_markets(second))
         return first.person_id == second.person_id and shares_market
 
     async def renew(self, token: str) -> tuple[str, Caller]:
-        """Exchange a token or an invitation's code for a new token and its caller. Raises as ``verify_token`` does."""
-        # A code works once. This idempotency key lets the edge, and nobody else, repeat the request.
+        """Exchange a token or invitation code for a new token and caller. Raises the same as ``verify_token``."""
+        # Codes are single-use. This idempotency key lets the edge, and only the edge, retry the request.
         attempt = secrets.token_hex(16) if token.startswith(CODE) else ""
         return await self._fetch_session(token, SessionRequest(renew=token, attempt=attempt))
 
     async def check(self, market_id: str, caller: Caller, *, ask_again: bool = False) -> None:
-        """Raise Unauthenticated if a market has signed the caller out. During an outage, its last response applies.
+        """Raise Unauthenticated if a market has signed the caller out. During an outage, use the cached response.
 
         Args:
-            market_id: The market to ask; empty for the caller's first market.
+            market_id: The market to query, or an empty string for the caller's first market.
             caller: The caller to check.
-            ask_again: Ask even if the last response is current.
+            ask_again: Query the market even if the cached response is still fresh.
         """
         own_markets = self._list_markets(caller)
         if market_id not in own_markets:
@@ -123,7 +123,7 @@ class Devices:
             except Unauthenticated:
                 is_signed_out = True
             except (DispatchError, FailedCall, KeyError, TimeoutError):
-                pass  # the last response holds
+                pass  # keep the cached response
 
             self._sign_out_checks[key] = is_signed_out, now_s
             if len(self._sign_out_checks) > MAX_CACHED:
@@ -133,13 +133,13 @@ class Devices:
             raise build_signed_out_error()
 
     async def check_everywhere(self, caller: Caller) -> None:
-        """Raise Unauthenticated if any of the caller's markets says now that they are signed out."""
+        """Raise Unauthenticated if the caller is signed out of any of their markets, bypassing the cache."""
         for market_id in self._list_markets(caller):
             self._sign_out_checks.pop((market_id, caller), None)
             await self.check(market_id, caller)
 
     async def sign_out(self, caller: Caller) -> None:
-        """Sign out the caller's device in all their markets at once, so that an unavailable one delays no other."""
+        """Sign the caller's device out of all their markets concurrently, so one outage does not delay the rest."""
 
         async def leave(market_id: str) -> None:
             with suppress(DispatchError, FailedCall):
@@ -149,7 +149,7 @@ class Devices:
         await asyncio.gather(*map(leave, self._list_markets(caller)))
 
     async def _ask(self, market_id: str, request: SessionRequest, caller: Caller) -> SessionResponse:
-        """Send a request to a market. Convert a remote worker's UNAUTHENTICATED status back to the exception."""
+        """Send a request to a market, converting a remote worker's UNAUTHENTICATED status back to an exception."""
         try:
             return await self._ask_market(market_id, request, caller)
         except FailedCall as error:
@@ -166,7 +166,7 @@ class Devices:
         ]
 
     def add_invitation_link(self, encoded: bytes) -> bytes:
-        """Return an InvitePersonResponse with its link and QR code. Link previews do not fetch what follows `#`."""
+        """Add the link and QR code to an InvitePersonResponse. The code follows `#`, so link previews never send it."""
         response = access_pb.InvitePersonResponse.FromString(encoded)
         roles = response.invitation.roles
         page = ""
@@ -178,10 +178,10 @@ class Devices:
         return response.SerializeToString()
 
     def add_tracking_page(self, encoded: bytes) -> bytes:
-        """Return a GetTrackingLinkResponse with the address of the page before its secret."""
+        """Expand the secret in a GetTrackingLinkResponse into the full URL of the tracking page."""
         secret = GetTrackingLinkResponse.FromString(encoded).link
         market = urlencode({"market": parse_market_id(parse_link_job_id(secret))})
-        query = f"?{market}" if len(list(self._markets())) > 1 else ""  # the page needs it for its map
+        query = f"?{market}" if len(list(self._markets())) > 1 else ""  # needed for the page's map
         return GetTrackingLinkResponse(link=f"{self.url}/track{query}#{secret}").SerializeToString()
 
     async def _fetch_session(self, token: str, request: SessionRequest) -> tuple[str, Caller]:
@@ -192,7 +192,7 @@ class Devices:
                 raise build_invalid_code_error()
             raise Unauthenticated("TOKEN_INVALID", "the token is not valid")
 
-        # The rate limit applies to each pair of token prefix and device. All prefixes have the same length.
+        # Rate-limit by token prefix and device. All prefixes have the same length.
         self._charge(token[: len(CODE)] + device_id)
         session = await self._ask(market_id, request, EDGE)
 
@@ -216,7 +216,7 @@ class Devices:
     async def _is_genuine(self, market_id: str, token: str) -> bool:
         """Return whether a token has valid check digits.
 
-        After a mismatch, fetch the market's key again, but at most once in FRESH_S, so that guesses cause little load.
+        On a mismatch, refetch the market's key, but at most once every FRESH_S so that guessing creates little load.
         """
         if market_id in self._keys:
             if is_genuine(token, self._keys[market_id]):

@@ -39,9 +39,9 @@ JWKS_FILE = "development-jwks.json"
 
 
 class Issuer:
-    """Signs tokens with a private key. ``name``: the issuer (iss) in the tokens; empty for none.
+    """A token issuer that signs with a private key, using the key's thumbprint (RFC 7638) as the key ID (kid).
 
-    The id of the key (kid) is its thumbprint (RFC 7638).
+    ``name`` is the issuer claim (iss), which is omitted if empty.
     """
 
     def __init__(self, key: PrivateKey, audience: str = AUDIENCE, name: str = "") -> None:
@@ -52,7 +52,7 @@ class Issuer:
         self.jwk = _to_public_jwk(key)
 
     def token(self, role: Role, person_id: str, lifetime_s: float, markets: Sequence[str] = ()) -> str:
-        """Return a token. ``markets``: where it is valid; none for a server with one market."""
+        """Return a signed token that is valid in ``markets``, which may be empty for a single-market server."""
         now_s = int(time.time())
         claims = {"sub": person_id, "role": role, "aud": self._audience, "iat": now_s, "exp": now_s + int(lifetime_s)}
         claims["jti"] = secrets.token_hex(8)
@@ -71,7 +71,7 @@ def new_key(algorithm: str = "ES256") -> PrivateKey:
 
 
 def read_private_key(path: Path) -> PrivateKey:
-    """Return the private key of a PEM file. Raises KeysError."""
+    """Read a private key from a PEM file. Raises KeysError."""
     try:
         key = load_pem_private_key(path.read_bytes(), None)
     except (OSError, *UNREADABLE) as error:
@@ -91,7 +91,7 @@ def write_private_key(path: Path, key: PrivateKey) -> None:
     text = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     path.parent.mkdir(parents=True, exist_ok=True)
 
-    # Write a temporary file and link it, so that the file never holds a part of the key.
+    # Write to a temporary file and then link it, so that readers never see a partially written key.
     temporary_path = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
     with os.fdopen(os.open(temporary_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         file.write(text)
@@ -107,7 +107,7 @@ def format_jwks(issuers: list[Issuer]) -> str:
 
 
 def load_development_issuer(data_dir: Path, audience: str = AUDIENCE, name: str = "") -> Issuer:
-    """Return the issuer of the development key in the data directory; create the key if it is missing.
+    """Return an issuer for the development key in the data directory, creating the key if necessary.
 
     Anyone who can read the key can impersonate anyone.
     """
@@ -136,7 +136,7 @@ def _to_public_jwk(key: PrivateKey) -> dict[str, Any]:
 
 
 def _compute_thumbprint(jwk: dict[str, Any]) -> str:
-    """Return the thumbprint (RFC 7638): a hash of the required members, sorted and without spaces."""
+    """Return the key's thumbprint (RFC 7638): a hash of its required members, sorted and without whitespace."""
     members = {name: jwk[name] for name in ("crv", "kty", "x", "y") if name in jwk}
     digest = hashlib.sha256(json.dumps(members, sort_keys=True, separators=(",", ":")).encode()).digest()
     return base64.urlsafe_b64encode(digest).rstrip(b"=").decode()

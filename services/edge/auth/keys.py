@@ -20,34 +20,34 @@ from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 log = logging.getLogger(__name__)
 
-# Seconds between two checks for changes of the file.
+# How often to check the key file for changes, in seconds.
 CHECK_EVERY_S = 1.0
 MIN_RSA_BITS = 2048
 SUPPORTED_KEYS = f"tokens are signed with RSA ({MIN_RSA_BITS} bits or more), P-256, P-384, P-521 or Ed25519"
 RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
 ALGORITHMS_BY_CURVE = {"secp256r1": ("ES256",), "secp384r1": ("ES384",), "secp521r1": ("ES512",)}
-# Errors that the library raises for bytes that are not a key. A damaged key may raise InternalError.
+# The errors that the cryptography library raises for invalid key data. A corrupt key may raise InternalError.
 UNREADABLE = (ValueError, TypeError, UnsupportedAlgorithm, InternalError)
 
-# RFC 9864 gives EdDSA with this curve a second name, which only newer versions of PyJWT may know.
+# RFC 9864 adds "Ed25519" as a name for EdDSA with that curve, but older versions of PyJWT may not recognise it.
 with contextlib.suppress(ValueError):
     jwt.register_algorithm("Ed25519", jwt.get_algorithm_by_name("EdDSA"))
 
 
 class KeysError(ValueError):
-    """A key file cannot be used. The message names the file and the problem."""
+    """A key file is unusable. The message identifies the file and the problem."""
 
 
 @dataclass(frozen=True, slots=True)
 class VerifyingKey:
-    """A key and the algorithms that it may check. A token's header can only choose among them."""
+    """A public key and the algorithms allowed with it. A token's header cannot select any other algorithm."""
 
     key: Any
     algorithms: tuple[str, ...]
 
 
 class KeyFile:
-    """The keys of a file by their ids.
+    """The public keys in a file, indexed by key ID.
 
     To rotate keys, add the new key to the file, sign with it, and remove the old key once its last token has expired.
     """
@@ -58,11 +58,11 @@ class KeyFile:
         self._stamp = self._read_stamp()
         self._checked_s = time.monotonic()
         self.keys = read_keys(path)
-        # Increases each time the keys are reloaded. Cached tokens must then be checked again.
+        # Incremented whenever the keys are reloaded, which invalidates cached tokens.
         self.generation = 0
 
     def refresh(self) -> None:
-        """Read the file again if it has changed. If it cannot be used, log why and keep the old keys."""
+        """Reload the file if it has changed. If it is unusable, log the error and keep the old keys."""
         now_s = time.monotonic()
         if now_s < self._checked_s + CHECK_EVERY_S:
             return
@@ -83,7 +83,7 @@ class KeyFile:
         log.info("%d keys for tokens were read again", len(self.keys))
 
     def _read_stamp(self) -> tuple[int, int, int] | None:
-        """Return a value that changes with the file; None if the file cannot be read."""
+        """Return a value that changes whenever the file does, or None if the file is inaccessible."""
         try:
             stat = self._path.stat()
         except OSError:
@@ -92,7 +92,7 @@ class KeyFile:
 
 
 def read_keys(path: Path) -> Mapping[str, VerifyingKey]:
-    """Return the keys of a file by their ids. The key of a PEM file has an empty id. Raises KeysError."""
+    """Read the keys from a file, indexed by key ID. A PEM file's key has an empty ID. Raises KeysError."""
     try:
         text = path.read_text("utf-8-sig")
     except (OSError, UnicodeDecodeError) as error:
@@ -124,16 +124,16 @@ def _from_pem(path: Path, text: str) -> VerifyingKey:
 
 
 def describe_key_error(error: Exception) -> str:
-    """Return in one line why a key cannot be read."""
+    """Return a one-line explanation of why a key could not be read."""
     return "the key is damaged" if isinstance(error, InternalError) else str(error)
 
 
 def parse_key_set(content: Any, source: str) -> Mapping[str, VerifyingKey]:
-    """Return the keys of a JSON Web Key Set that can check tokens, by their ids. Providers publish others too.
+    """Return the signature verification keys in a JSON Web Key Set, indexed by key ID. Other keys are ignored.
 
     Args:
         content: The parsed JSON.
-        source: The set's file or URL, for messages.
+        source: The key set's path or URL, for error and log messages.
 
     Raises:
         KeysError: The content is not a key set.
@@ -155,7 +155,7 @@ def parse_key_set(content: Any, source: str) -> Mapping[str, VerifyingKey]:
 
 
 def _from_jwk(jwk: dict[str, Any]) -> VerifyingKey:
-    """Return a JSON Web Key with the algorithm that it names, or else with all that suit it."""
+    """Parse a JSON Web Key, allowing the algorithm it specifies or, by default, every compatible algorithm."""
     key = jwt.PyJWK({name: jwk[name] for name in ("kty", "crv", "n", "e", "x", "y") if name in jwk}).key
     algorithms = tuple(name for name in _get_algorithms(key) if jwk.get("alg", name) == name)
     if not algorithms:
@@ -164,7 +164,7 @@ def _from_jwk(jwk: dict[str, Any]) -> VerifyingKey:
 
 
 def _get_algorithms(key: object) -> tuple[str, ...]:
-    """Return the signature algorithms that suit a public key; none for an unsupported or weak key."""
+    """Return the signature algorithms compatible with a public key, or an empty tuple if it is weak or unsupported."""
     if isinstance(key, RSAPublicKey) and key.key_size >= MIN_RSA_BITS:
         return RSA_ALGORITHMS
     if isinstance(key, EllipticCurvePublicKey):

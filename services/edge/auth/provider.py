@@ -20,31 +20,31 @@ from services.runtime.settings import Settings, is_protected_url
 
 log = logging.getLogger(__name__)
 
-# The file in the data directory with the last responses of the provider.
+# The file in the data directory that caches the provider's latest responses.
 SAVED_FILE = "identity-provider.json"
-# Seconds between two regular fetches. A key that the provider withdraws works this much longer.
+# The refresh interval, in seconds. A key that the provider revokes keeps working for up to this long.
 FETCH_EVERY_S = 60.0
-# Tokens with unknown keys can cause this many more fetches at once, and then one in each FETCH_GAP_S seconds.
+# Tokens with unknown keys can trigger a burst of this many extra fetches, and then one every FETCH_GAP_S seconds.
 FETCH_BURST = 4
 FETCH_GAP_S = 5.0
-# The time limit of one request to the provider.
+# The timeout for each request to the provider.
 TIME_LIMIT_S = 5.0
-# The size limit of its response.
+# The maximum size of a response from the provider.
 MAX_RESPONSE_BYTES = 1 << 20
 
 
 class ProviderError(ValueError):
-    """The provider does not respond as OpenID Connect requires. The message is for the operator."""
+    """The provider did not return a valid OpenID Connect response. The message is intended for the operator."""
 
 
 def provider_unavailable_error() -> MarketUnavailable:
-    """Return the error for a caller who needs the provider while it fails. Callers retry it."""
+    """Return the retryable error for a request that needs the provider while it is unavailable."""
     text = "the server gets no usable response from the identity provider (its log says why): try again"
     return MarketUnavailable("PROVIDER_UNAVAILABLE", text)
 
 
 class Discovery(BaseModel, frozen=True):
-    """The fields of a discovery document that the server uses. Issuers without browser sign-in may lack endpoints."""
+    """The discovery document fields that the server uses. Issuers without browser sign-in may omit the endpoints."""
 
     issuer: str
     jwks_uri: str
@@ -63,18 +63,18 @@ class Discovery(BaseModel, frozen=True):
 
 
 class Provider:
-    """The keys of a provider by their ids. They stay in force while the provider fails, also after a restart.
+    """A cache of a provider's keys, indexed by key ID. They remain usable during an outage, even across restarts.
 
     Attributes:
-        generation: Increases when the keys change.
-        failure: Why the last fetch failed; empty if it did not.
+        generation: Incremented whenever the keys change.
+        failure: Why the last fetch failed, or an empty string if it succeeded.
     """
 
     def __init__(self, settings: Settings) -> None:
         self.issuer = settings.oidc_issuer
         self._path = settings.data_dir / SAVED_FILE
         self.client_id = settings.oidc_client_id or settings.oidc_audience
-        # The audience of an ID token is the client that asked for it.
+        # An ID token's audience is the client that requested it.
         self.audiences = tuple(dict.fromkeys((settings.oidc_audience, self.client_id)))
         self.role_claim = settings.role_claim
 
@@ -84,18 +84,18 @@ class Provider:
         self.failure = ""
         self._responses: dict[str, Any] = {}
         self._fetch_task: asyncio.Task[None] | None = None
-        # The monotonic time from which a whole burst of fetches is allowed again.
+        # The monotonic time at which a full burst of fetches is allowed again.
         self._burst_allowed_s = 0.0
 
         with contextlib.suppress(OSError, ValueError, LookupError, TypeError):
             self._use(json.loads(self._path.read_bytes()))
 
     def matches_issuer(self, issuer: object) -> bool:
-        """Return whether an issuer is the configured one. Operators may add or leave out a slash at its end."""
+        """Return whether an issuer matches the configured one, ignoring trailing slashes."""
         return isinstance(issuer, str) and issuer.rstrip("/") == self.issuer.rstrip("/")
 
     async def follow(self) -> None:
-        """Fetch the keys now and then regularly, until cancelled."""
+        """Fetch the keys immediately and then periodically, until cancelled."""
         try:
             while True:
                 await self._fetch_shared()
@@ -105,7 +105,7 @@ class Provider:
                 self._fetch_task.cancel()
 
     async def catch_up(self) -> None:
-        """Fetch the keys because a caller needs an unknown one. Do nothing if callers have caused too many fetches."""
+        """Refetch the keys on demand, for example after seeing an unknown key ID. Do nothing if rate-limited."""
         if self._fetch_task is None or self._fetch_task.done():
             now_s = time.monotonic()
             if self._burst_allowed_s - now_s > (FETCH_BURST - 1) * FETCH_GAP_S:
@@ -115,7 +115,7 @@ class Provider:
         await self._fetch_shared()
 
     async def _fetch_shared(self) -> None:
-        """Wait for the fetch in progress, or for a new one. It goes on if the caller is cancelled."""
+        """Join the fetch in progress, or start a new one. The fetch continues even if the caller is cancelled."""
         if self._fetch_task is None or self._fetch_task.done():
             self._fetch_task = asyncio.create_task(self._fetch())
         await asyncio.shield(self._fetch_task)
@@ -138,7 +138,7 @@ class Provider:
             self.failure = ""
 
     def _parse_discovery(self, document: Any) -> Discovery:
-        """Return a discovery document. Raises ProviderError if it is invalid or names another issuer."""
+        """Parse a discovery document. Raises ProviderError if it is invalid or belongs to a different issuer."""
         try:
             discovery = Discovery.model_validate(document)
         except ValidationError as error:
@@ -150,7 +150,7 @@ class Provider:
         return discovery
 
     def _use(self, responses: dict[str, Any]) -> None:
-        """Use the provider's discovery document and keys. Raises ValueError, and then changes nothing."""
+        """Install a discovery document and its keys. If either is invalid, raise ValueError and change nothing."""
         discovery = self._parse_discovery(responses["discovery"])
         self.keys = parse_key_set(responses["jwks"], discovery.jwks_uri)
         self.discovery = discovery
@@ -168,7 +168,7 @@ class Provider:
 
 
 async def _get(url: str) -> dict[str, Any]:
-    """Return the JSON object at a URL. Raises ProviderError."""
+    """Fetch a JSON object from a URL. Raises ProviderError."""
     status, content = await request_json("GET", url)
     if status != 200:
         raise ProviderError(f"{url} responds with status {status}")
@@ -178,12 +178,12 @@ async def _get(url: str) -> dict[str, Any]:
 async def request_json(
     method: str, url: str, form: Mapping[str, str] | None = None, headers: Mapping[str, str] | None = None
 ) -> tuple[int, dict[str, Any]]:
-    """Return the status and the JSON object of the provider's response. Raises ProviderError if there is none."""
+    """Send a request to the provider and return its status and JSON object. Raises ProviderError on failure."""
     timeout = aiohttp.ClientTimeout(total=TIME_LIMIT_S)
     body = bytearray()
     try:
         async with (
-            # A proxy that the environment names applies to https, which keeps tokens secret from it.
+            # Use the environment's proxy only for HTTPS, where the proxy cannot read the tokens.
             aiohttp.ClientSession(timeout=timeout, trust_env=url.startswith("https:")) as session,
             session.request(method, url, data=form, headers=headers, allow_redirects=False) as response,
         ):

@@ -16,19 +16,19 @@ Stamp = tuple[tuple[int, int, int], ...]
 
 
 class TlsError(ValueError):
-    """The certificates cannot be used. The message names the files and the problem."""
+    """The certificates are unusable. The message identifies the files and the problem."""
 
 
 @dataclass(frozen=True, slots=True)
 class TlsFiles:
-    """PEM files: a certificate with its chain, its key, and, for mutual TLS, the CAs of client certificates."""
+    """The PEM files for TLS: the certificate chain, its private key and, for mutual TLS, the client CAs."""
 
     certificate: Path
     key: Path
     client_authorities: Path | None = None
 
     def read_stamp(self) -> Stamp:
-        """Return a value that changes with the files. Raises OSError."""
+        """Return a value that changes whenever any of the files does. Raises OSError."""
         paths = [path for path in (self.certificate, self.key, self.client_authorities) if path is not None]
         return tuple((stat.st_mtime_ns, stat.st_size, stat.st_ino) for stat in map(Path.stat, paths))
 
@@ -36,7 +36,7 @@ class TlsFiles:
 class Certificates:
     """TLS certificates that are reloaded when their files change.
 
-    Raises TlsError if the files cannot be used. If they become unusable later, the old certificates stay in force.
+    Raises TlsError if the files are unusable. If they become unusable later, the old certificates remain in use.
     """
 
     def __init__(self, files: TlsFiles) -> None:
@@ -53,12 +53,12 @@ class Certificates:
         return grpc.dynamic_ssl_server_credentials(self._configuration, self._on_grpc_handshake, required)
 
     def http_context(self) -> ssl.SSLContext:
-        """Return the context of the HTTP port. Clients may leave out their certificate, as browsers do."""
+        """Return the SSL context for the HTTP port. Client certificates are optional, as browsers do not send one."""
         self._context.sni_callback = self._on_http_handshake
         return self._context
 
     def _on_grpc_handshake(self) -> Any:
-        """Return the certificates for a handshake. gRPC calls this function for each handshake."""
+        """Return the current certificate configuration. gRPC calls this on every handshake."""
         self._refresh()
         return self._configuration
 

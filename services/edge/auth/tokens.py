@@ -24,13 +24,13 @@ from services.edge.auth.keys import KeyFile, VerifyingKey
 from services.edge.auth.provider import Provider, provider_unavailable_error
 from services.runtime.tasks import time_limit
 
-# Seconds by which the clock of a token's issuer may differ from ours.
+# The clock skew allowed between a token's issuer and this server, in seconds.
 LEEWAY_S = 30.0
-# Longer tokens are refused unread. Tokens that list many groups can exceed 8 KiB.
+# Longer tokens are rejected without being parsed. Tokens that list many groups can exceed 8 KiB.
 MAX_TOKEN_LENGTH = 16 * 1024
-# The size of the cache of valid tokens. Checking a signature takes 0.1 ms, and apps send the same token many times.
+# The size of the verified token cache. Verifying a signature takes 0.1 ms, and apps send the same token many times.
 MAX_CACHED = 20_000
-# PyJWT checks the signature, the audience and the issuer. We check the other claims, so that errors can name them.
+# PyJWT verifies the signature, audience and issuer. We validate the other claims, so errors can say which is wrong.
 _PYJWT_OPTIONS: Any = {
     "verify_signature": True,
     "verify_exp": False,
@@ -43,11 +43,11 @@ _PYJWT_OPTIONS: Any = {
 
 @dataclass(frozen=True, slots=True)
 class _Signer:
-    """A key, and the claims that tokens signed with it must have.
+    """A verification key, and the claims required of tokens signed with it.
 
     Attributes:
-        issuer: Empty accepts any issuer.
-        role_claims: The paths of claims. The first claim that has roles counts.
+        issuer: The required issuer, or an empty string to accept any.
+        role_claims: The claim paths to search for roles. The first claim that contains a role is used.
     """
 
     key: VerifyingKey
@@ -57,15 +57,15 @@ class _Signer:
 
 
 class Tokens:
-    """Checks the tokens of a file's keys, of an identity provider, or of both.
+    """A verifier for tokens signed with keys from a key file, an identity provider, or both.
 
     Args:
-        keys: The file with the keys, if there is one.
-        audience: The audience (aud) that tokens of the file's keys must name.
-        issuer: The issuer (iss) that they must name; empty for any.
-        role_claims: The claims that may hold their roles.
-        provider: The identity provider, if there is one.
-        max_lifetime_s: The longest life of any token.
+        keys: The key file, if any.
+        audience: The audience (aud) required of tokens verified with the key file.
+        issuer: The issuer (iss) required of those tokens, or an empty string to accept any.
+        role_claims: The claims that may contain those tokens' roles.
+        provider: The identity provider, if any.
+        max_lifetime_s: The maximum lifetime of any token.
     """
 
     def __init__(
@@ -88,11 +88,11 @@ class Tokens:
         self._generation = 0
 
     async def verify_token(self, token: str) -> Caller:
-        """Return the caller that a token names.
+        """Verify a token and return the caller it identifies.
 
         Raises:
-            Unauthenticated: The token is not valid. The message never contains the token.
-            MarketUnavailable: The token needs a key that the provider cannot send now.
+            Unauthenticated: The token is invalid. The message never contains the token.
+            MarketUnavailable: The token's key is not cached and the provider is unavailable.
         """
         if self._file is not None:
             self._file.refresh()
@@ -117,19 +117,19 @@ class Tokens:
         return caller
 
     async def verify_ignoring_expiry(self, token: str) -> Caller:
-        """Return the caller of a token, even of an expired one. The caller's ``expires_s`` is always in the past.
+        """Return a token's caller even if the token has expired. The caller's ``expires_s`` is always in the past.
 
-        Raises as ``verify_token`` does.
+        Raises the same errors as ``verify_token``.
         """
         signer = await self._find_signer(token)
         return _parse_caller(token, _verify(token, signer), signer.role_claims, 0.0)
 
     async def read_claims(self, token: str) -> dict[str, Any]:
-        """Return the claims of a token with a valid signature, issuer and audience. Raises as ``verify_token`` does."""
+        """Verify a token's signature, issuer and audience, and return its claims. Raises like ``verify_token``."""
         return _verify(token, await self._find_signer(token))
 
     async def _find_signer(self, token: str) -> _Signer:
-        """Return the signer that a token's issuer and header name. The signature is not checked yet."""
+        """Select the signer from a token's issuer and header, without verifying the signature."""
         if len(token) > MAX_TOKEN_LENGTH:
             raise _invalid_token(f"it is longer than {MAX_TOKEN_LENGTH} characters")
 
@@ -151,7 +151,7 @@ class Tokens:
 
 
 async def _find_provider_signer(provider: Provider, key_id: str | None) -> _Signer:
-    """Return the provider's key with this id. Fetch its keys again if the id is new."""
+    """Return the signer for one of the provider's keys, refetching the keys if the ID is unknown."""
     if _find_key(provider.keys, key_id) is None:
         await provider.catch_up()
 
@@ -164,7 +164,7 @@ async def _find_provider_signer(provider: Provider, key_id: str | None) -> _Sign
 
 
 def _find_key(keys: Mapping[str, VerifyingKey], key_id: str | None) -> VerifyingKey | None:
-    """Return the key that a token's header names (kid). A sole key also matches if it or the header has no id."""
+    """Look up a key by the header's key ID (kid). If there is only one key, a missing ID on either side matches."""
     if len(keys) == 1 and (key_id is None or "" in keys):
         return next(iter(keys.values()))
     return None if key_id is None else keys.get(key_id)
@@ -180,7 +180,7 @@ def _refuse_unreadable() -> Iterator[None]:
 
 
 def _verify(token: str, signer: _Signer) -> dict[str, Any]:
-    """Check the signature, the audience and the issuer, and return the claims. Raises Unauthenticated."""
+    """Verify the signature, audience and issuer, and return the claims. Raises Unauthenticated."""
     with _refuse_unreadable():
         try:
             return jwt.decode(
@@ -204,7 +204,7 @@ def _verify(token: str, signer: _Signer) -> dict[str, Any]:
 
 
 def _parse_caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ...], expires_s: float) -> Caller:
-    """Return the caller that the claims name. Raises Unauthenticated, whose message names the invalid claim."""
+    """Build a Caller from the claims. Raises Unauthenticated with a message that identifies the invalid claim."""
     subject = claims.get("sub")
     if subject is None:
         raise _invalid_token("it lacks the claim 'sub'")
@@ -232,7 +232,7 @@ def _parse_caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ..
 
 
 def _validate_expiry(claims: dict[str, Any], max_lifetime_s: float) -> float:
-    """Return a token's expiry. Raises Unauthenticated if it is invalid now, or outlives ``max_lifetime_s``."""
+    """Return a token's expiry time. Raises Unauthenticated if it is expired, not yet valid or too long-lived."""
     now_s = time.time()
     expires_s = _parse_time(claims, "exp")
     if expires_s is None:
@@ -244,7 +244,7 @@ def _validate_expiry(claims: dict[str, Any], max_lifetime_s: float) -> float:
     if begins_s is not None and now_s < begins_s - LEEWAY_S:
         raise _invalid_token("it is not valid yet (nbf): compare the clocks")
 
-    # Accept a future time of issue (RFC 7519, 4.1.6), so that calls go on when this machine's clock is set back.
+    # Accept a future issue time (RFC 7519, 4.1.6), so that requests keep working if this machine's clock is set back.
     issued_s = _parse_time(claims, "iat")
     start_s = now_s + LEEWAY_S
     if issued_s is not None:
@@ -258,17 +258,17 @@ def _validate_expiry(claims: dict[str, Any], max_lifetime_s: float) -> float:
 
 
 def _derive_device_id(token: str, claims: dict[str, Any]) -> str:
-    """Return an id for the provider's session (sid), else for the token's id (jti), else for the token itself."""
+    """Derive a device ID from the session ID (sid), falling back to the token ID (jti) and then the token's hash."""
     for name in ("sid", "jti"):
         if claims.get(name) and isinstance(claims[name], str):
             return subject_to_id(claims[name])
 
-    # Leave out the signature: anybody can turn it into another valid one.
+    # Exclude the signature, which is malleable: anyone can turn it into a different valid one.
     return hashlib.sha256(token.rpartition(".")[0].encode()).hexdigest()[:20]
 
 
 def _parse_markets(claims: dict[str, Any]) -> frozenset[str]:
-    """Return the markets that a token names, in a list or separated by spaces or commas. Raises Unauthenticated."""
+    """Parse the markets claim, which is a list or a space- or comma-separated string. Raises Unauthenticated."""
     value = claims.get("markets")
     if value is None:
         return frozenset()

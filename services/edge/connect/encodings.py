@@ -24,20 +24,20 @@ from services.edge.http.requests import HttpRefusal, get_requested_market
 
 # --- JSON requests
 
-# The largest number of digits of an integer that is parsed exactly. Longer ones are out of range for every field.
+# Integers with up to this many digits are parsed exactly. Longer ones are out of range for every field.
 MAX_INTEGER_DIGITS = 1000
 
 
 class NotJson(ValueError):
-    """The text is not JSON, or not an object. The message says where."""
+    """The input is not a valid JSON object. The message gives the location of the error."""
 
 
 def parse(text: str, into: Message) -> list[Violation]:
-    """Fill a message from its JSON, and return an empty list.
+    """Parse JSON into a message, and return any violations.
 
-    If fields have the wrong type, return these violations and leave the message unchanged. Unknown fields are ignored,
-    except in a policy. In an operator's request, a misspelt field is a violation too: if a misspelt ``preview``, filter
-    or amount were ignored, the request would do more than the operator wants. Raises NotJson.
+    If any field has the wrong type, the message is left unchanged. Unknown fields are ignored, except in a policy.
+    In an operator's request, misspelt fields are also violations, because ignoring a misspelt ``preview``, filter or
+    amount would make the request do more than the operator intended. Raises NotJson.
     """
     descriptor = get_descriptor(into)
     is_operator_action = "operator_id" in descriptor.fields_by_name
@@ -72,7 +72,7 @@ def _load(text: str) -> dict[str, Any]:
 
 
 def _parse_integer(digits: str) -> int | float:
-    """Return an integer. Return infinity if it has too many digits, because Python refuses to parse very long ones."""
+    """Parse an integer, or return infinity if it has too many digits, because Python rejects very long integers."""
     if len(digits) > MAX_INTEGER_DIGITS:
         return -math.inf if digits[0] == "-" else math.inf
     return int(digits)
@@ -84,13 +84,13 @@ def _refuse_constant(name: str) -> NoReturn:
 
 # --- Encodings
 
-# The largest number of characters that an error quotes from the message of a parser.
+# The maximum number of characters that an error quotes from the parser's message.
 MAX_REASON_LENGTH = 200
 
 
 @dataclass(frozen=True, slots=True)
 class Encoding:
-    """A format of messages.
+    """A wire format for messages.
 
     Attributes:
         read: Decodes a request.
@@ -102,7 +102,7 @@ class Encoding:
 
 
 def _read_json(message_class: type[Message], data: bytes) -> Message:
-    """Read a request in JSON. Raises InvalidRequest, which names every field of the wrong type."""
+    """Decode a JSON request. Raises InvalidRequest, listing every field that has the wrong type."""
     message = message_class()
     try:
         violations = parse(data.decode("utf-8-sig"), message)
@@ -126,7 +126,7 @@ def _write_binary(_message_class: type[Message], response: bytes) -> bytes:
 
 _JSON = Encoding(_read_json, _write_json)
 _BINARY = Encoding(read_binary, _write_binary)
-# The encoding of each content type, for unary calls and for streams.
+# Encodings by content type, for unary and streaming RPCs.
 UNARY: Mapping[str, Encoding] = {"application/json": _JSON, "application/proto": _BINARY}
 STREAMING: Mapping[str, Encoding] = {"application/connect+json": _JSON, "application/connect+proto": _BINARY}
 
@@ -139,7 +139,7 @@ MAX_TIMEOUT_DIGITS = 10
 
 
 def choose_encoding(request: web.Request, encodings: Mapping[str, Encoding]) -> Encoding:
-    """Return the encoding that the content type names. Raises HttpRefusal for any other content type."""
+    """Return the encoding for the request's content type. Raises HttpRefusal if the type is unsupported."""
     encoding = encodings.get(request.content_type)
     if encoding is None:
         text = f"the header content-type must be {' or '.join(encodings)}"
@@ -148,13 +148,13 @@ def choose_encoding(request: web.Request, encodings: Mapping[str, Encoding]) -> 
 
 
 def check_version(request: web.Request) -> None:
-    """Raise InvalidRequest if the request names a protocol version other than 1."""
+    """Raise InvalidRequest if the request specifies a protocol version other than 1."""
     if request.headers.get(VERSION, "1") != "1":
         raise InvalidRequest(errors.invalid_argument([(VERSION.lower(), "must be 1")]))
 
 
 def parse_timeout(request: web.Request) -> float | None:
-    """Return the wall seconds until the caller's deadline, or None without one. Raises InvalidRequest."""
+    """Return the request timeout in wall-clock seconds, or None if it has none. Raises InvalidRequest."""
     timeout = request.headers.get(TIMEOUT)
     if timeout is None:
         return None
@@ -165,6 +165,6 @@ def parse_timeout(request: web.Request) -> float | None:
 
 
 def parse_origin(request: web.Request) -> Origin:
-    """Return the market, the trace, the language and the role that a request names."""
+    """Extract the market, trace context, language and role from a request."""
     headers = [(name, request.headers.get(name, "")) for name in (TRACEPARENT, ACCEPT_LANGUAGE, ROLE)]
     return Origin.from_metadata([(MARKET, get_requested_market(request)), *headers])

@@ -48,28 +48,28 @@ from services.edge.limits.limits import OpenStreams, cycle_overload_errors
 from services.edge.pages.sign_in import get_viewer, require_caller
 from services.edge.serve import CallMetrics, ContractMethod, ServedCall
 
-# --- One method
+# --- Method handler
 
-# Size limits in bytes. An ordinary request holds ids, times, positions and a statement; a document or a picture needs
-# more. JSON needs two characters for each quotation mark of a document, and four for three bytes of a picture.
+# Size limits in bytes. An ordinary request contains IDs, times, positions and a statement; documents and pictures need
+# more room. In JSON, each quotation mark in a document takes two characters, and three bytes of a picture take four.
 MAX_BODY_BYTES = 64 * 1024
 MAX_DOCUMENT_BODY_BYTES = 2 * MAX_BYTES
-# A message is decompressed only up to the size limit, so that a small compressed message cannot take much memory.
+# Decompression stops at the size limit, so that a small compressed message cannot consume much memory.
 ENCODINGS = (IDENTITY, GZIP)
 CONTENT_ENCODING = "Connect-Content-Encoding"
-# Responses with fewer bytes fit into a few packets, and are sent uncompressed.
+# Smaller responses fit in a few packets, so they are sent uncompressed.
 MIN_BYTES_TO_COMPRESS = 4096
 
 
 @dataclass(frozen=True, slots=True)
 class StreamLimits:
-    """The limits of streams over HTTP, each of which keeps a connection. No group can lock out another.
+    """Limits on HTTP streams, each of which ties up a connection. Groups have separate limits so none starves another.
 
     Attributes:
-        visitors: Streams of callers without a token.
-        pages: PageService streams of unprivileged roles. They count separately, so that they cannot crowd out offers.
-        people: All other streams of unprivileged roles.
-        staff: Streams of privileged roles.
+        visitors: Streams opened without a token.
+        pages: PageService streams for unprivileged roles, counted separately so that they cannot crowd out offers.
+        people: All other streams for unprivileged roles.
+        staff: Streams for privileged roles.
     """
 
     visitors: OpenStreams
@@ -87,11 +87,11 @@ class StreamLimits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backend:
-    """What all methods share.
+    """The dependencies and settings shared by all Connect methods.
 
     Attributes:
-        admits_visitors: Whether the methods for visitors work without a token.
-        send_s: Wall seconds in which a client must read each response of a stream.
+        admits_visitors: Whether methods that are open to visitors can be called without a token.
+        send_s: The time limit for a client to read each streamed response, in wall-clock seconds.
     """
 
     worker: MarketCalls
@@ -118,7 +118,7 @@ class ConnectMethod:
         self._overloads = cycle_overload_errors()
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
-        """Serve a call. Raises HttpRefusal for an unknown content type, or FailedCall if the method needs gRPC."""
+        """Handle a request. Raises HttpRefusal for an unknown content type, or FailedCall for a gRPC-only method."""
         if self._is_bidirectional and request.content_type not in STREAMING:
             raise _needs_grpc(self._method.path)
         if self._is_stream:
@@ -136,7 +136,7 @@ class ConnectMethod:
                 data = await read_body(request, self._max_body_bytes, ENCODINGS)
                 origin = parse_origin(request)
 
-                # An expensive call can take minutes. Its bulkhead limits how many connections wait for such calls.
+                # Expensive requests can take minutes. The bulkhead limits how many connections they can tie up.
                 is_expensive = bool(self._method.serving.bulkhead)
                 with get_connection(request).suspend_time_limit() if is_expensive else nullcontext():
                     encoded = await self._contract.respond(caller, origin, data, seconds_left, encoding.read)
@@ -205,7 +205,7 @@ class ConnectMethod:
                     yield response
 
     def _admit_caller(self, request: web.Request) -> Caller:
-        """Return the caller if the body may be read. Raises Unauthenticated, NotAllowed or Exhausted."""
+        """Admit and return the caller before the body is read. Raises Unauthenticated, NotAllowed or Exhausted."""
         caller = make_visitor(get_client_address(request)) if self._is_visit(request) else require_caller(request)
         check_role(self._method, caller)
         if self._backend.admission.exceeds_capacity(self._method, caller):
@@ -215,8 +215,8 @@ class ConnectMethod:
     def _is_visit(self, request: web.Request) -> bool:
         """Return whether to treat the caller as a visitor.
 
-        That applies if a page calls a method that is open to visitors, the request names no role, and the viewer has no
-        role that may call the method.
+        This is the case when a page calls a method that is open to visitors, the request does not specify a role, and
+        none of the viewer's roles may call the method.
         """
         is_open = self._backend.admits_visitors and self._method.serving.for_visitors
         if not is_open or not request.path.startswith("/api/") or request.headers.get(ROLE):
@@ -230,14 +230,14 @@ class ConnectMethod:
 
 
 def _compute_max_body_bytes(request: Descriptor) -> int:
-    """Return how many bytes a request of this type may have, in either encoding."""
+    """Return the maximum body size for a request type, in bytes. The limit is the same for both encodings."""
     if FILES & {*request.fields_by_name}:
         return MAX_DOCUMENT_BODY_BYTES
 
     picture_sizes: list[int] = [
         get_field_rules(field).bytes.max_len for field in request.fields if field.type == field.TYPE_BYTES
     ]
-    return MAX_BODY_BYTES + 4 * sum(picture_sizes) // 3  # base64 writes three bytes as four characters
+    return MAX_BODY_BYTES + 4 * sum(picture_sizes) // 3  # base64 encodes three bytes as four characters
 
 
 def _needs_grpc(path: str) -> errors.FailedCall:
@@ -248,15 +248,15 @@ def _needs_grpc(path: str) -> errors.FailedCall:
 # --- Routes
 
 _FOR_PAGES = [path for path, method in METHOD_TABLE.items() if method.serving.for_pages]
-# Paths without the first slash, with the methods that they call.
+# Maps each URL path, without its leading slash, to the method it calls.
 CONTRACT_PATHS = {f"{method.containing_service.full_name}/{method.name}": path for path, method in METHODS.items()}
-# The route of paths that look like a method's path but match no method.
+# The route for paths that look like an RPC but do not match any method.
 UNKNOWN = "{path}"
 PATHS = frozenset({*CONTRACT_PATHS, *(f"api/{path}" for path in _FOR_PAGES), UNKNOWN})
 
 
 def routes(backend: Backend, *, certificate_required: bool) -> list[web.RouteDef]:
-    """Return the routes of all methods. ``certificate_required``: whether apps (not pages) must use mutual TLS."""
+    """Return the routes for all methods. With ``certificate_required``, apps (but not pages) must use mutual TLS."""
     for_pages: dict[str, Handler] = {
         path: ConnectMethod(method, backend).handle for path, method in METHOD_TABLE.items()
     }
@@ -272,7 +272,7 @@ def routes(backend: Backend, *, certificate_required: bool) -> list[web.RouteDef
 
 
 async def _refuse(request: web.Request) -> web.StreamResponse:
-    """Respond with 405 to a request that does not use POST. Raises HttpRefusal for an unknown method."""
+    """Respond with 405 to a non-POST request, or raise HttpRefusal if the RPC method does not exist."""
     path = request.match_info["path"]
     if path in CONTRACT_PATHS:
         text = f"call {path} with POST, not with {request.method}"

@@ -26,19 +26,19 @@ from services.edge.http.requests import CODES
 # --- Validation rules (buf.validate) as JSON Schema
 
 Schema = dict[str, Any]
-# The keywords for rules of strings, numbers and lists. A text of at most n bytes has at most n characters.
+# JSON Schema keywords for string, number and list rules. A limit of n bytes implies a limit of n characters.
 STRING_KEYWORDS = {"min_len": "minLength", "max_len": "maxLength", "max_bytes": "maxLength", "pattern": "pattern"}
 NUMBER_KEYWORDS = {"gte": "minimum", "gt": "exclusiveMinimum", "lte": "maximum", "lt": "exclusiveMaximum"}
 LIST_KEYWORDS = {"min_items": "minItems", "max_items": "maxItems", "unique": "uniqueItems"}
-# The words for the range of a value that JSON writes as a string.
+# Phrases for describing the bounds of values that JSON encodes as strings.
 BOUND_WORDS = {"gte": "at least", "gt": "more than", "lte": "at most", "lt": "below"}
 
 
 def _value_keywords(field: FieldDescriptor) -> Schema:
-    """Return the keywords for a value of a field, or for each item of a list."""
+    """Return the JSON Schema keywords for a field's value, or for each item of a repeated field."""
     kind, rules = _get_value_rules(field)
     if kind == "enum":
-        # Every enum has an unspecified value, which callers leave out.
+        # Every enum has an unspecified value, which callers never send.
         allowed = list_enum_choices(field)
         return {"enum": allowed} if len(allowed) < len(field.enum_type.values) - 1 else {}
     if kind == "string":
@@ -54,7 +54,7 @@ def _list_keywords(field: FieldDescriptor) -> Schema:
 
 
 def _describe_range(field: FieldDescriptor) -> str:
-    """Describe the range of a time, duration or 64-bit integer, which are strings in JSON. Empty for other fields."""
+    """Describe the range of a timestamp, duration or 64-bit integer (all strings in JSON); "" for other fields."""
     kind, rules = _get_value_rules(field)
     if kind not in ("timestamp", "duration", "int64", "uint64"):
         return ""
@@ -66,13 +66,13 @@ def _describe_range(field: FieldDescriptor) -> str:
 
 
 def is_required(group: OneofDescriptor) -> bool:
-    """Return whether a message must contain one field of a oneof."""
+    """Return whether one of a oneof's fields must be set."""
     extension: Any = validate_pb2.oneof
     return bool(group.GetOptions().Extensions[extension].required)
 
 
 def _get_value_rules(field: FieldDescriptor) -> tuple[str, Any]:
-    """Return the type of a field's rules, such as "string", and the rules. The type is empty if it has no rules."""
+    """Return a field's rule type, such as "string", and its rules, or ("", None) if it has no rules."""
     rules = get_item_rules(field)
     kind = None if rules is None else rules.WhichOneof("type")
     if not kind:
@@ -96,7 +96,7 @@ SCALARS: dict[int, Schema] = {
     FieldDescriptor.TYPE_DOUBLE: {"type": "number", "format": "double"},
     FieldDescriptor.TYPE_INT32: {"type": "integer", "format": "int32"},
     FieldDescriptor.TYPE_UINT32: {"type": "integer", "format": "uint32"},
-    # JavaScript cannot read such large numbers exactly.
+    # JavaScript cannot represent all 64-bit integers exactly.
     FieldDescriptor.TYPE_INT64: {"type": "string", "format": "int64"},
     FieldDescriptor.TYPE_UINT64: {"type": "string", "format": "uint64"},
     FieldDescriptor.TYPE_STRING: {"type": "string"},
@@ -109,15 +109,15 @@ _DEFAULT_FIELDS = {row.descriptor.input_type: row.access.default_fields.values()
 
 
 class _Schemas:
-    """The schemas of all messages and enums that were referred to, by name."""
+    """A registry of schemas for every message and enum referenced so far, keyed by name."""
 
     def __init__(self) -> None:
         self.by_name: dict[str, Schema] = {}
 
     def add_message(self, message: Descriptor) -> Schema:
-        """Return a reference to the schema of a message, and describe the message if it is new."""
+        """Register a message's schema if it is new, and return a reference to it."""
         if message.name not in self.by_name:
-            self.by_name[message.name] = {}  # a message may contain itself
+            self.by_name[message.name] = {}  # a placeholder, because messages can be recursive
             self.by_name[message.name] = self._message_schema(message)
         return _reference(message.name)
 
@@ -125,7 +125,7 @@ class _Schemas:
         schema: Schema = {
             "type": "object",
             **build_description(load_comments().get(message.full_name, ""), *describe_message_rules(message)),
-            # Only the log holds the fields named "why".
+            # Fields named "why" appear only in the event log.
             "properties": {
                 field.json_name: self._field_schema(field) for field in message.fields if field.name != "why"
             },
@@ -229,7 +229,7 @@ PARAMETERS: Schema = {
 
 @cache
 def build_document() -> bytes:
-    """Return the document as JSON."""
+    """Return the OpenAPI document, encoded as JSON."""
     schemas = _Schemas()
     paths = {
         f"/{method.containing_service.full_name}/{method.name}": {"post": _build_operation(method, schemas)}
@@ -304,7 +304,7 @@ def _describe_method(method: MethodDescriptor) -> Iterator[str]:
 
 
 async def openapi(request: web.Request) -> web.Response:
-    """Serve GET /openapi.json: 150 KB, or 27 KB with gzip."""
+    """Serve GET /openapi.json, which is 150 KB, or 27 KB gzipped."""
     headers = {"Cache-Control": "public, max-age=3600", "Vary": "Accept-Encoding, Origin"}
     if "gzip" in request.headers.get(hdrs.ACCEPT_ENCODING, ""):
         headers[hdrs.CONTENT_ENCODING] = "gzip"

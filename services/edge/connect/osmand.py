@@ -31,12 +31,12 @@ from services.edge.limits.limits import cycle_overload_errors
 from services.edge.serve import ContractMethod, ServedCall
 
 METHOD = METHOD_TABLE["CourierService/ReportLocations"]
-# A larger Unix time is in milliseconds. As seconds it would be after the year 5000.
+# Larger Unix times are treated as milliseconds, because as seconds they would fall after the year 5000.
 MAX_UNIX_SECONDS = 1e11
 
 
 def routes(backend: Backend) -> list[web.RouteDef]:
-    """Return the routes of GET and POST /osmand/KEY."""
+    """Return the GET and POST routes for /osmand/KEY."""
     handle = Trackers(backend).handle
     return [web.route(method, "/osmand/{key}", handle) for method in (hdrs.METH_GET, hdrs.METH_POST)]
 
@@ -49,7 +49,7 @@ class Trackers:
         self._overloads = cycle_overload_errors()
 
     async def handle(self, request: web.Request) -> web.Response:
-        """Serve one position. The response is the same in and outside a shift."""
+        """Handle one GPS fix. The response is the same whether or not the courier is on shift."""
         call = ServedCall(METHOD.path, self._metrics, self._admission.limits.slow_refusals)
         code: int = code_pb2.CANCELLED
         try:
@@ -84,7 +84,7 @@ class Trackers:
 
 
 def read(query: dict[str, str], _kind: type[Message], body: bytes) -> courier_pb.ReportLocationsRequest:
-    """Parse a fix and its accuracy from a query, a form or JSON, ignoring other values. Raises InvalidField."""
+    """Parse a fix and its accuracy from a query string, form or JSON, ignoring other values. Raises InvalidField."""
     try:
         if body.lstrip().startswith(b"{"):
             values = json.loads(body)["location"]
@@ -118,7 +118,7 @@ def _parse_accuracy(accuracy: Any, valid: Any) -> float:
 
 
 def _parse_time(value: Any) -> Timestamp:
-    """Return a time that is given in Unix seconds or milliseconds, or in ISO 8601, by default in UTC."""
+    """Parse a time given in Unix seconds, Unix milliseconds or ISO 8601 (UTC unless it has an offset)."""
     try:
         number = float(value)
     except ValueError:

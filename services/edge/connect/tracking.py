@@ -15,12 +15,12 @@ from services.edge.connect.encodings import UNARY, choose_encoding
 from services.edge.http.requests import read_body
 from services.edge.markets.router import Router
 
-# Bytes of a request with the longest comment, as JSON.
+# Large enough for a JSON request with a maximum-length comment.
 MAX_BODY_BYTES = 16 * 1024
 
 
 def choose_public_market(router: Router, market_id: str) -> str:
-    """Return the named market, or the first one. Raises NotFound, without the names of other markets, and NotServed."""
+    """Return the given market's ID, or the first by default. Raises NotServed, or NotFound without listing markets."""
     try:
         return router.choose_page_market(market_id, None)
     except NotFound:
@@ -28,7 +28,7 @@ def choose_public_market(router: Router, market_id: str) -> str:
 
 
 async def track(router: Router, request: web.Request) -> web.Response:
-    """Serve POST /track/job. The market checks the secret."""
+    """Serve POST /track/job. The market verifies the link's secret."""
     encoding = choose_encoding(request, UNARY)
     message: Any = encoding.read(tracking_pb.TrackingRequest, await read_body(request, MAX_BODY_BYTES))
     if (status := validate_to_status(message)) is not None:

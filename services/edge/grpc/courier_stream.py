@@ -24,33 +24,32 @@ from services.edge.limits.limits import BYTES_PER_CALL
 from services.edge.serve import HEARTBEAT_S
 from services.runtime.tasks import time_limit
 
-# The highest message number that the contract allows.
+# The highest message number that the API allows.
 MAX_MESSAGE_NUMBER = 1_000_000_000_000
-# The most messages that may be queued for a courier's app. If the queue overflows, the stream ends and the app resumes
-# it.
+# The maximum number of messages queued for a courier's app. On overflow, the stream is closed and the app resumes it.
 MAX_OUTBOX = 256
-# When a stream ends, wall seconds for a slow app to read the message that gRPC is sending.
+# How long a slow app has to read the in-flight message when its stream ends, in wall-clock seconds.
 SLOW_READER_GRACE_S = 10.0
-# Wall seconds within which the first message, the hello, must arrive.
+# The timeout for the first message (the hello), in wall-clock seconds.
 HELLO_LIMIT_S = 10.0
-# Wall seconds for which the edge stops reading after it has refused a location batch. Doubled for each further refusal
-# in a row.
+# How long the edge stops reading after rejecting a location batch, in wall-clock seconds. The pause doubles with each
+# consecutive rejection.
 FIRST_PAUSE_S = 0.1
 MAX_PAUSE_S = 2.0
 MAX_DOUBLINGS = 5
 
 
 class StreamOutbox:
-    """Messages that wait for the app. Implements services.calls.worker.Outbox.
+    """A queue of outgoing messages for a courier's app. Implements services.calls.worker.Outbox.
 
-    The writer task exists only while messages are queued, because thousands of streams are idle.
+    The writer task exists only while messages are queued, because thousands of streams may be idle at any time.
 
     Args:
-        write: Sends the bytes of a message.
+        write: Sends a serialised message.
 
     Attributes:
         interrupt: Called once when the stream must end.
-        reason: The error to report then.
+        reason: The error to end the stream with, if any.
     """
 
     def __init__(self, write: Callable[[bytes], Awaitable[None]]) -> None:
@@ -61,26 +60,26 @@ class StreamOutbox:
         self.interrupt: Callable[[], None] = _do_nothing
         self.reason: Exception | None = None
 
-        # Whether the app's last message needs no acknowledgement. The worker still sends one, so that the edge
-        # need not keep the message for another worker.
+        # Whether the app opted out of an acknowledgement for its last message. The worker still sends one, so that the
+        # edge can stop buffering the message for failover.
         self.skips_acks = False
-        # The highest number whose acknowledgement the app waits for, or 0.
+        # The highest message number for which the app is awaiting an acknowledgement, or 0.
         self._awaited_number = 0
-        # The last acknowledgement sent, which a quiet stream repeats as its heartbeat.
+        # The last acknowledgement sent, which an idle stream repeats as its heartbeat.
         self._acked_number = 0
         self._is_slowed = False
         self._heartbeat: asyncio.TimerHandle | None = None
         self._sent_s = 0.0
 
     def note_request(self, request: courier_pb.ConnectRequest) -> None:
-        """Record whether the app waits for the acknowledgement of a message."""
+        """Record whether the app expects an acknowledgement for a message."""
         self.skips_acks = request.skip_ack and request.HasField("locations")
         if not self.skips_acks:
             self._awaited_number = max(self._awaited_number, request.number)
 
     def send(self, message: courier_pb.ConnectResponse) -> None:
         if message.HasField("ack"):
-            # An app that is slowed down gets every acknowledgement, including the one that lifts the interval.
+            # A throttled app receives every acknowledgement, including the one that lifts the throttle.
             was_slowed = self._is_slowed
             self._is_slowed = message.ack.HasField("upload_interval")
             if self.skips_acks and not (self._awaited_number or self._is_slowed or was_slowed):
@@ -98,7 +97,7 @@ class StreamOutbox:
             self.fail(reason)
 
     def fail(self, error: Exception | None) -> None:
-        """End the stream at once. Keep only the first error, and none if the gRPC call has already ended."""
+        """End the stream immediately. Keep only the first error, and discard it if it just means the RPC has ended."""
         if self.ended:
             return
 
@@ -107,7 +106,7 @@ class StreamOutbox:
         self.interrupt()
 
     async def finish_message(self) -> None:
-        """Give a slow app a chance to read the message in progress: gRPC sends a status only after it."""
+        """Give a slow app time to read the in-flight message, because gRPC cannot send the status until it has."""
         self.ended = True
         if self._heartbeat is not None:
             self._heartbeat.cancel()
@@ -141,7 +140,7 @@ class StreamOutbox:
             self._schedule_heartbeat()
 
     async def _write_queue(self) -> None:
-        """Send the messages that wait, one after another."""
+        """Send the queued messages in order."""
         try:
             while self._queue and not self.ended:
                 message = self._queue.pop(0)
@@ -149,14 +148,14 @@ class StreamOutbox:
                     self.fail(None)
                 else:
                     await self._write(message.SerializeToString())
-        except Exception as error:  # the stream's own task raises it
+        except Exception as error:  # re-raised by the stream's own task
             self.fail(error)
         finally:
             self._writer_task = None
 
 
 class CourierStream:
-    """One connection of a courier's app."""
+    """A single bidirectional stream from a courier's app."""
 
     def __init__(
         self,
@@ -180,9 +179,9 @@ class CourierStream:
         self._refused_batches = 0
 
     async def run(self) -> None:
-        """Serve the stream until the app or the worker ends it. Raises the error that the app must receive."""
+        """Serve the stream until the app or the worker closes it. Raises the error to be returned to the app."""
         hello = await self._read_hello()
-        # Await nothing between the hello and this call, so that the later one of two connections takes over.
+        # Do not await between the hello and this call, so that the newer of two connections always takes over.
         self._connection = self._worker.connect(hello, self._outbox)
         try:
             await self._relay()
@@ -195,11 +194,11 @@ class CourierStream:
         return self._admission.admit_hello(self._method, self._caller, self._origin, data)
 
     async def _relay(self) -> None:
-        """Pass messages in both directions until the app closes its side or the outbox ends."""
+        """Relay messages in both directions until the app half-closes the stream or the outbox ends."""
         outbox = self._outbox
         loop = asyncio.get_running_loop()
         read_timeout = asyncio.timeout(None)
-        # When the outbox ends, it fires this timeout, so that the stream needs no extra task to watch the outbox.
+        # The outbox triggers this timeout when it ends, which saves running an extra task to watch it.
         outbox.interrupt = lambda: read_timeout.reschedule(loop.time())
 
         try:
@@ -229,7 +228,7 @@ class CourierStream:
             if size_cost := len(data) // BYTES_PER_CALL:
                 await self._charge(size_cost)
             if self._outbox.ended:
-                return  # the app sends unacknowledged messages again
+                return  # the app resends unacknowledged messages
 
             message = decode(courier_pb.ConnectRequest, data)
             if message is None:
@@ -245,7 +244,7 @@ class CourierStream:
                 await self._pass_message(message)
 
     async def _pass_locations(self, message: courier_pb.ConnectRequest) -> None:
-        """Pass on a location batch, or refuse it beyond the limit. The worker checks its columns."""
+        """Forward a location batch, or reject it if it exceeds the rate limit. The worker validates its columns."""
         try:
             self._limits.charge_positions(self._caller.person_id, count_positions(message.locations))
         except Exhausted as error:
@@ -257,8 +256,8 @@ class CourierStream:
             await self._connection.handle(message)
 
     async def _pass_message(self, message: courier_pb.ConnectRequest) -> None:
-        """Pass on a valid message, or refuse an invalid one."""
-        # The worker must not see refusals without a valid number, because they have no place in the order of messages.
+        """Forward a valid message, or reject an invalid one."""
+        # A message without a valid number has no place in the sequence, so reject it without involving the worker.
         if message.number > MAX_MESSAGE_NUMBER:
             self._refuse(message.number, errors.invalid_argument([("number", f"must be at most {MAX_MESSAGE_NUMBER}")]))
         elif message.number == 0 or message.HasField("hello"):
@@ -267,16 +266,16 @@ class CourierStream:
         elif (violations := validate_to_status(message)) is not None:
             self._connection.refuse(message.number, violations)
         elif message.progress.HasField("place") and _needs_search(message.progress.place):
-            # A search would hold up all later messages of the stream.
+            # Geocoding would block all later messages on the stream.
             text = "must have a position and no address on this stream: to send an address, call ReportProgress"
             self._connection.refuse(message.number, errors.invalid_argument([("progress.place", text)]))
         else:
             await self._connection.handle(message)
 
     async def _charge(self, cost: int) -> None:
-        """Charge a message as ``cost`` calls. Wait if the caller's rate limit is used up.
+        """Charge a message as ``cost`` requests, waiting if the caller is over their rate limit.
 
-        The edge reads nothing during the wait, which slows the app down.
+        The edge stops reading while it waits, which applies backpressure to the app.
         """
         while wait_s := self._limits.charge_message(self._caller, cost):
             await asyncio.sleep(min(wait_s, MAX_PAUSE_S))

@@ -22,30 +22,30 @@ from services.edge.serve import CallMetrics
 from services.runtime.metrics import PortTaken
 
 OPTIONS = (
-    # The server notices within half a minute that a courier's connection is dead.
+    # Detect a dead courier connection within 30 seconds.
     ("grpc.keepalive_time_ms", 15_000),
     ("grpc.keepalive_timeout_ms", 10_000),
     ("grpc.http2.ping_timeout_ms", 10_000),
     ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
     ("grpc.so_reuseport", 0),
-    # Compressed requests are refused unread, with UNIMPLEMENTED: gRPC decompresses a message before it checks the size,
-    # so half a megabyte could take half a gigabyte of memory. The bits stand for algorithms; 1 is "identity".
+    # Reject compressed requests with UNIMPLEMENTED: gRPC decompresses a message before checking its size, so half a
+    # megabyte could expand to half a gigabyte of memory. Each bit enables an algorithm; 1 is "identity".
     ("grpc.compression_enabled_algorithms_bitset", 1),
-    # Keeps the unread data of a stream within the first window, so that a flood of refused calls fills no buffers.
+    # Limit a stream's unread data to the initial window, so that a flood of rejected requests cannot fill the buffers.
     ("grpc.http2.bdp_probe", 0),
-    # Connections that do not finish their handshake, or have no call for a while, are closed.
+    # Close connections that never finish their handshake, or that stay idle for too long.
     ("grpc.server_handshake_timeout_ms", 10_000),
     ("grpc.http2.settings_timeout", 10_000),
     ("grpc.max_connection_idle_ms", 300_000),
 )
-# The size limit in bytes of a call's metadata: a token, and headers that libraries add.
+# The maximum size of a request's metadata in bytes: a token, plus headers added by libraries.
 MAX_METADATA_BYTES = MAX_TOKEN_LENGTH + 8 * 1024
-# The most concurrent calls over one connection, not counting streams.
+# The maximum number of concurrent RPCs per connection, excluding streams.
 CALLS_PER_CONNECTION = 1_000
 
 SERVING = health_pb2.HealthCheckResponse.SERVING
 NOT_SERVING = health_pb2.HealthCheckResponse.NOT_SERVING
-# Paths of the services that are not part of the contract, by their names in the setting without_token.
+# Path prefixes of the standard gRPC services, keyed by their names in the without_token setting.
 PATHS = {
     "health": (f"/{health.SERVICE_NAME}/",),
     "reflection": tuple(f"/{name}/" for name in standard_services.SERVICE_NAMES),
@@ -54,14 +54,14 @@ PATHS = {
 
 @dataclass(frozen=True, slots=True)
 class RpcOptions:
-    """Options of the gRPC server.
+    """Options for the gRPC server.
 
     Attributes:
-        max_message_bytes: The size limit of a request, in bytes.
-        connections: How many connections may be open.
-        credentials: None serves without TLS.
-        token_required: Which of health and reflection require a token, like every method of the contract.
-        probe_address: A private socket to listen on as well, for QueueProbe.
+        max_message_bytes: The maximum request size, in bytes.
+        connections: The maximum number of open connections.
+        credentials: The TLS credentials, or None to serve without TLS.
+        token_required: The standard services (health, reflection) that require a token, as all API methods do.
+        probe_address: An additional private socket to listen on, for QueueProbe.
     """
 
     address: str
@@ -73,7 +73,7 @@ class RpcOptions:
 
 
 class RpcServer:
-    """The gRPC server of all services. Raises PortTaken if it cannot listen on the address."""
+    """The gRPC server that hosts all services. Raises PortTaken if it cannot listen on the address."""
 
     def __init__(
         self, worker: MarketCalls, admission: AdmissionControl, metrics: CallMetrics, options: RpcOptions
@@ -83,7 +83,7 @@ class RpcServer:
             ("grpc.max_receive_message_length", options.max_message_bytes),
             ("grpc.max_metadata_size", MAX_METADATA_BYTES),
             ("grpc.max_allowed_incoming_connections", options.connections),
-            # A gateway may send all streams and other calls over one connection.
+            # A gateway may multiplex all its streams and unary RPCs over one connection.
             ("grpc.max_concurrent_streams", admission.limits.quotas.streams + CALLS_PER_CONNECTION),
         )
         prefixes = tuple(path for name, paths in PATHS.items() if name in options.token_required for path in paths)
@@ -114,7 +114,7 @@ class RpcServer:
         await self._set_health(SERVING)
 
     async def drain(self) -> None:
-        """Report NOT_SERVING, so that load balancers send no more calls."""
+        """Report NOT_SERVING, so that load balancers stop sending requests."""
         await self._set_health(NOT_SERVING)
 
     async def stop(self, grace_s: float) -> None:
@@ -126,7 +126,7 @@ class RpcServer:
 
 
 class TokenRequired(grpc.aio.ServerInterceptor):
-    """Requires a valid token of any role for paths with these ``prefixes``."""
+    """An interceptor that requires a valid token, with any role, for paths that start with one of ``prefixes``."""
 
     def __init__(self, admission: AdmissionControl, prefixes: tuple[str, ...]) -> None:
         self._admission = admission
@@ -149,7 +149,7 @@ class TokenRequired(grpc.aio.ServerInterceptor):
 
 
 def _build_refusal_handler(handler: grpc.RpcMethodHandler[Any, Any], status: Any) -> grpc.RpcMethodHandler[Any, Any]:
-    """Return a handler for the same kind of call that ends each call with the status."""
+    """Return a handler of the same RPC type that aborts every request with ``status``."""
 
     async def refuse(_request: Any, context: grpc.aio.ServicerContext[Any, Any]) -> None:
         await errors.abort(context, status)

@@ -19,10 +19,10 @@ from services.edge.admit import InvalidRequest, read_binary
 from services.edge.grpc.handlers import Context
 from services.edge.limits.limits import BYTES_PER_CALL, Limits
 
-# --- Limits by address
+# --- Per-address limits
 
 M = TypeVar("M", bound=Message)
-# The size limit of a message in bytes. Health and reflection requests hold only a name.
+# The maximum message size, in bytes. Health and reflection requests contain only a name.
 MAX_MESSAGE = 4 * 1024
 TOO_LARGE = errors.invalid_argument([], f"a message to health or reflection must have at most {MAX_MESSAGE} bytes")
 
@@ -32,7 +32,7 @@ class AnonymousCalls:
         self._limits = limits
 
     def read_request(self, message_class: type[M], data: bytes, context: Context) -> M:
-        """Charge a message to its address, and return it decoded. Raises Exhausted or InvalidRequest."""
+        """Charge a message to the peer address's rate limit, and decode it. Raises Exhausted or InvalidRequest."""
         self._limits.charge_request(_get_peer_address(context), 1 + len(data) // BYTES_PER_CALL)
         if len(data) > MAX_MESSAGE:
             raise InvalidRequest(TOO_LARGE)
@@ -40,7 +40,7 @@ class AnonymousCalls:
 
     @asynccontextmanager
     async def call(self, context: Context) -> AsyncIterator[None]:
-        """End the call with the status of an error that the block raises."""
+        """Abort the RPC with the matching status if the block raises InvalidRequest or Exhausted."""
         try:
             yield
         except InvalidRequest as error:
@@ -51,14 +51,14 @@ class AnonymousCalls:
 
     @asynccontextmanager
     async def stream(self, context: Context) -> AsyncIterator[None]:
-        """Handle errors as ``call`` does, and count the stream towards the limit of the caller's address."""
+        """Handle errors as ``call`` does, and count the stream towards the peer address's limit."""
         async with self.call(context):
             with self._limits.anonymous_stream_slot(_get_peer_address(context)):
                 yield
 
 
 def _get_peer_address(context: Context) -> str:
-    """Return the caller's address, such as ``127.0.0.1`` or ``::1``. Callers over a Unix socket share one."""
+    """Return the caller's address, such as ``127.0.0.1`` or ``::1``. All Unix socket callers share one address."""
     kind, _, host_and_port = unquote(context.peer()).partition(":")
     return host_and_port.rpartition(":")[0].strip("[]") or kind
 
@@ -72,7 +72,7 @@ class BoundedHealth(health.aio.HealthServicer):
         self._calls = calls
 
     def add_to(self, server: grpc.aio.Server) -> None:
-        """Serve health."""
+        """Register the health service with a server."""
         serialize = health_pb2.HealthCheckResponse.SerializeToString
         methods: dict[str, grpc.RpcMethodHandler[Any, Any]] = {
             "Check": grpc.unary_unary_rpc_method_handler(self._check, response_serializer=serialize),
@@ -97,13 +97,13 @@ V1ALPHA = reflection.SERVICE_NAME
 V1 = "grpc.reflection.v1.ServerReflection"
 SERVICE_NAMES = (V1, V1ALPHA)
 _V1_FILE = "grpc/reflection/v1/reflection.proto"
-# The prefixes of type names in both versions.
+# The type name prefix for each version.
 _PACKAGE_V1ALPHA = ".grpc.reflection.v1alpha."
 _PACKAGE_V1 = ".grpc.reflection.v1."
 
 
-class BoundedReflection(reflection.aio.ReflectionServicer):  # type: ignore[misc]  # the library has no types
-    """Reflection with limits for each address. ``names``: the full names of the other services to list."""
+class BoundedReflection(reflection.aio.ReflectionServicer):  # type: ignore[misc]  # the library is untyped
+    """A reflection service with per-address limits. ``names`` are the full names of the other services to list."""
 
     def __init__(self, names: Iterable[str], calls: AnonymousCalls) -> None:
         _describe_v1()
@@ -119,7 +119,7 @@ class BoundedReflection(reflection.aio.ReflectionServicer):  # type: ignore[misc
                 yield response
 
     def add_to(self, server: grpc.aio.Server) -> None:
-        """Serve reflection in both versions."""
+        """Register both versions of the reflection service with a server."""
         method: grpc.RpcMethodHandler[Any, Any] = grpc.stream_stream_rpc_method_handler(
             self.ServerReflectionInfo,
             response_serializer=reflection_pb2.ServerReflectionResponse.SerializeToString,
@@ -130,19 +130,19 @@ class BoundedReflection(reflection.aio.ReflectionServicer):  # type: ignore[misc
         )
 
     def _file_containing_symbol(self, request: Any, name: str) -> Any:
-        """Also find the file of a method, which protobuf's search for symbols leaves out."""
+        """Extend the lookup to method names, which protobuf's symbol search does not cover."""
         with suppress(KeyError):
             name = descriptor_pool.Default().FindMethodByName(name).containing_service.full_name
         return super()._file_containing_symbol(request, name)
 
     async def _read_requests(self, messages: AsyncIterator[bytes], context: Context) -> AsyncGenerator[Any]:
-        """Yield the requests of a stream. Raises Exhausted or InvalidRequest."""
+        """Decode and yield a stream's requests. Raises Exhausted or InvalidRequest."""
         async for data in messages:
             yield self._calls.read_request(reflection_pb2.ServerReflectionRequest, data, context)
 
 
 def _describe_v1() -> None:
-    """Add the descriptor of v1 to the default pool, so that tools can describe the services that reflection lists."""
+    """Add the v1 descriptor to the default pool, so that tools can describe every service that reflection lists."""
     pool = descriptor_pool.Default()
     try:
         pool.FindFileByName(_V1_FILE)

@@ -14,22 +14,22 @@ from aiohttp.http import HttpProcessingError
 
 from services.edge.auth.tokens import MAX_TOKEN_LENGTH
 
-# Connections that may wait in the system's queue until the server accepts them.
+# The listen backlog: how many connections the kernel queues until the server accepts them.
 BACKLOG = 512
-# The size limit of one header. The cookies of a page may hold both a token and a refresh token.
+# The maximum size of one header. A page's cookies may contain both a token and a refresh token.
 MAX_HEADER_BYTES = 2 * MAX_TOKEN_LENGTH
 
 
 @dataclass(frozen=True, slots=True)
 class HttpLimits:
-    """The connection limit and the timeouts of the HTTP port. Times are wall seconds.
+    """The HTTP port's connection limit and timeouts, in wall-clock seconds.
 
     Attributes:
-        connections: How many connections may be open.
-        header_s: The time for the TLS handshake, and to receive the headers of a request.
-        body_s: The time to receive its body.
-        idle_s: The time between two requests.
-        request_s: The time for a request and its response, except for streams.
+        connections: The maximum number of open connections.
+        header_s: The timeout for the TLS handshake, and for receiving a request's headers.
+        body_s: The timeout for receiving a request's body.
+        idle_s: The keep-alive timeout between requests.
+        request_s: The total timeout for a request and its response. Streams are exempt.
     """
 
     connections: int
@@ -40,15 +40,15 @@ class HttpLimits:
 
 
 class Connections:
-    """The open connections of a port. At the limit, a new one replaces the one that has waited longest for a request.
+    """A port's open connections. At the limit, a new connection evicts the least recently used unprotected one.
 
-    ``count_refused``: called with the name of the limit whenever a new connection exceeds it.
+    ``count_refused`` is called with the limit's name whenever a new connection exceeds it.
     """
 
     def __init__(self, limits: HttpLimits, count_refused: Callable[[str], None]) -> None:
         self.limits = limits
         self._count_refused = count_refused
-        # In the order in which they last began or ended a request.
+        # Ordered by when each connection last started or finished a request.
         self._open: dict[Connection, None] = {}
 
     async def listen(
@@ -65,7 +65,7 @@ class Connections:
         )
 
     def add(self, connection: Connection) -> None:
-        """Add a new connection. At the limit, close the one that has waited longest, which may be the new one."""
+        """Add a connection. At the limit, evict the least recently used unprotected one, which may be the new one."""
         self._open[connection] = None
         if len(self._open) > self.limits.connections:
             self._count_refused("connections")
@@ -78,7 +78,7 @@ class Connections:
             self._open[connection] = self._open.pop(connection)
 
     def remove(self, connection: Connection) -> None:
-        """Remove a connection, if it is still there."""
+        """Remove a connection, if present."""
         self._open.pop(connection, None)
 
     def __contains__(self, connection: Connection) -> bool:
@@ -86,9 +86,9 @@ class Connections:
 
 
 class Connection(web.RequestHandler):
-    """aiohttp's handler of a connection, with time limits.
+    """An aiohttp connection handler that enforces timeouts.
 
-    ``is_protected``: whether a stream or a request with a token is in progress, so that no new connection replaces it.
+    ``is_protected`` is true during a stream or an authenticated request, and exempts the connection from eviction.
     """
 
     __slots__ = ("_connections", "_deadline", "_is_idle", "_socket", "is_protected")
@@ -102,7 +102,7 @@ class Connection(web.RequestHandler):
             max_headers=64,
             max_field_size=MAX_HEADER_BYTES,
             lingering_time=2.0,
-            # aiohttp must not decompress bodies, because it would not keep to our limit of their size.
+            # aiohttp's own decompression would ignore our body size limit.
             auto_decompress=False,
         )
 
@@ -110,13 +110,13 @@ class Connection(web.RequestHandler):
         self._deadline: asyncio.TimerHandle | None = None
         self._is_idle = False
         self.is_protected = False
-        # aiohttp forgets its transport when it closes it, but a client that does not read keeps it open.
+        # aiohttp drops its reference to the transport on close, but a client that stops reading keeps the socket open.
         self._socket: asyncio.WriteTransport | None = None
 
     def begin_request(self, *, has_token: bool) -> None:
-        """Begin the time limit of a request whose headers are complete.
+        """Start the request timeout once the headers have arrived.
 
-        A request without a token stays replaceable, or a stranger could block the port with slow ones.
+        A request without a token can still be evicted; otherwise anyone could exhaust the port with slow requests.
         """
         self._is_idle = False
         self.is_protected = has_token
@@ -124,13 +124,13 @@ class Connection(web.RequestHandler):
         self._abort_after(self._connections.limits.request_s)
 
     def begin_stream(self) -> None:
-        """Remove the time limit of the request in progress."""
+        """Disable the current request's timeout, and protect the connection from eviction."""
         self.is_protected = True
         self._abort_after(None)
 
     @contextmanager
     def suspend_time_limit(self) -> Iterator[None]:
-        """Set no time limit while the server works on a request. The response then has the whole limit."""
+        """Suspend the timeout while the server processes a request, then restart it in full for the response."""
         self._abort_after(None)
         try:
             yield
@@ -139,7 +139,7 @@ class Connection(web.RequestHandler):
                 self._abort_after(self._connections.limits.request_s)
 
     def abort(self) -> None:
-        """Close the connection at once, without sending what is left."""
+        """Close the connection immediately, discarding any unsent data."""
         self._connections.remove(self)
         if self._socket is not None:
             self._socket.abort()
@@ -172,12 +172,12 @@ class Connection(web.RequestHandler):
                 self._abort_after(self._connections.limits.idle_s)
 
     def log_exception(self, *args: Any, **kwargs: Any) -> None:
-        """Log only errors of the server. Requests that are not valid HTTP get status 400 and need no log entry."""
+        """Log server errors only. Malformed HTTP requests get a 400 response and are not logged."""
         if not isinstance(kwargs.get("exc_info"), HttpProcessingError):
             super().log_exception(*args, **kwargs)
 
     def handle_error(self, request: Any, status: int = 500, exc: Any = None, message: str | None = None) -> Any:
-        """Refuse a request whose headers are not UTF-8 with status 400. aiohttp fails when it quotes them."""
+        """Return 400 for headers that are not UTF-8, because aiohttp fails when it quotes them in its own error."""
         if not isinstance(exc, UnicodeEncodeError):
             return super().handle_error(request, status, exc, message)
 
@@ -186,7 +186,7 @@ class Connection(web.RequestHandler):
         return response
 
     def _abort_after(self, limit_s: float | None) -> None:
-        """Replace the time limit. None: no limit."""
+        """Reset the timeout, or disable it if ``limit_s`` is None."""
         if self._deadline is not None:
             self._deadline.cancel()
             self._deadline = None
@@ -195,6 +195,6 @@ class Connection(web.RequestHandler):
 
 
 def get_connection(request: web.BaseRequest) -> Connection:
-    """Return the connection of a request."""
+    """Return the connection on which a request arrived."""
     assert isinstance(request.protocol, Connection), "Connections.listen creates all connections"
     return request.protocol

@@ -24,16 +24,16 @@ from services.runtime.tasks import time_limit
 # --- Bodies
 
 BODY_LIMIT_S = web.AppKey("body_limit_s", float)
-# Bytes a second that a phone with a poor connection sends. Requests that may be large get more time.
+# The upload rate of a phone on a poor connection, used to extend the timeout for requests that may be large.
 MIN_BYTES_PER_S = 64 * 1024
 GZIP = "gzip"
 IDENTITY = "identity"
-# The format of gzip (RFC 1952), as zlib numbers it.
+# The zlib wbits value that selects the gzip format (RFC 1952).
 GZIP_FORMAT = 16 + zlib.MAX_WBITS
 
 
 class HttpRefusal(errors.FailedCall):
-    """A request that cannot be read. ``http_code``: overrides the default HTTP code of the gRPC status."""
+    """An HTTP request cannot be read. ``http_code`` overrides the HTTP status that the gRPC code normally maps to."""
 
     def __init__(self, http_code: int, code: grpc.StatusCode, reason: str, message: str) -> None:
         super().__init__(errors.with_reason(code, reason, message))
@@ -41,15 +41,15 @@ class HttpRefusal(errors.FailedCall):
 
 
 async def read_body(request: web.Request, max_bytes: int, encodings: tuple[str, ...] = (IDENTITY,)) -> bytes:
-    """Return the whole body, uncompressed.
+    """Read and decompress the entire request body.
 
     Args:
         request: The request to read.
-        max_bytes: The size limit of the body, before and after decompression.
-        encodings: The allowed values of the header content-encoding.
+        max_bytes: The maximum body size, both before and after decompression.
+        encodings: The allowed values of the Content-Encoding header.
 
     Raises:
-        HttpRefusal: The body has another encoding, does not arrive in time, is too large, or ends early.
+        HttpRefusal: The body uses an unsupported encoding, times out, is too large or is truncated.
     """
     encoding = get_content_encoding(request, hdrs.CONTENT_ENCODING, encodings)
     if request.content_length is not None and request.content_length > max_bytes:
@@ -69,7 +69,7 @@ async def read_body(request: web.Request, max_bytes: int, encodings: tuple[str, 
 
 
 def get_content_encoding(request: web.Request, header: str, encodings: tuple[str, ...]) -> str:
-    """Return the encoding that a header names, by default IDENTITY. Raises HttpRefusal if not in ``encodings``."""
+    """Return the encoding in a header, defaulting to IDENTITY. Raises HttpRefusal if it is not in ``encodings``."""
     encoding = (request.headers.get(header) or IDENTITY).lower()
     if encoding not in encodings:
         text = f"{header.lower()} must be {' or '.join(encodings)}: send the request in this encoding"
@@ -78,7 +78,7 @@ def get_content_encoding(request: web.Request, header: str, encodings: tuple[str
 
 
 def decompress_gzip(data: bytes, max_bytes: int) -> bytes:
-    """Decompress gzip. Raises HttpRefusal beyond ``max_bytes`` bytes, without decompressing the rest."""
+    """Decompress gzip data. Raises HttpRefusal as soon as the output exceeds ``max_bytes``, or if it is corrupt."""
     if not data:
         return data
 
@@ -109,9 +109,9 @@ def _too_large_error(max_bytes: int) -> HttpRefusal:
     return HttpRefusal(413, grpc.StatusCode.RESOURCE_EXHAUSTED, "BODY_TOO_LARGE", text)
 
 
-# --- The addresses of the server and the caller
+# --- Server and client addresses
 
-# The setting public_url. It may be empty.
+# The public_url setting, which may be empty.
 PUBLIC_URL = web.AppKey("public_url", str)
 
 
@@ -130,20 +130,20 @@ def get_client_address(request: web.Request) -> str:
     return peer
 
 
-# --- The market of a page
+# --- Market selection
 
-# The parameter of a page's address that names the market.
+# The query parameter that specifies a page's market.
 MARKET_PARAMETER = "market"
 
 
 def get_requested_market(request: web.Request) -> str:
-    """Return the market that a request names in its address or its header, or an empty string."""
+    """Return the market specified in a request's query string or header, or an empty string."""
     return request.query.get(MARKET_PARAMETER, "") or request.headers.get(MARKET, "")
 
 
-# --- Errors, in the format of the Connect protocol
+# --- Connect protocol errors
 
-# The names and HTTP codes of errors: https://connectrpc.com/docs/protocol#error-codes
+# Connect error names and HTTP status codes: https://connectrpc.com/docs/protocol#error-codes
 CODES = require_exhaustive(
     {
         grpc.StatusCode.CANCELLED: ("canceled", 499),
@@ -172,7 +172,7 @@ Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 def to_connect_error(status: status_pb2.Status) -> dict[str, Any]:
-    """Return a status as an error of the Connect protocol, for JSON."""
+    """Convert a gRPC status to a JSON-serialisable Connect error."""
     name, _ = CODES[CODES_BY_NUMBER[status.code]]
     error: dict[str, Any] = {"code": name, "message": status.message}
     if status.details:
@@ -181,7 +181,7 @@ def to_connect_error(status: status_pb2.Status) -> dict[str, Any]:
 
 
 def _to_connect_detail(detail: any_pb2.Any) -> dict[str, Any]:
-    """Return a detail: its bytes for programs, and its content as ``debug`` for people."""
+    """Convert an error detail to its Connect form: base64-encoded bytes, plus a human-readable ``debug`` copy."""
     content = MessageToDict(detail)
     del content["@type"]
     value = base64.b64encode(detail.value).rstrip(b"=").decode()
@@ -189,7 +189,7 @@ def _to_connect_detail(detail: any_pb2.Any) -> dict[str, Any]:
 
 
 def build_error_response(status: status_pb2.Status, error: Exception) -> web.Response:
-    """Return the response of a request that failed with a status. ``error``: the cause of the status."""
+    """Build the HTTP response for a failed request from its status and the exception that caused it."""
     if isinstance(error, HttpRefusal):
         http_code = error.http_code
     else:
@@ -204,7 +204,7 @@ def build_error_response(status: status_pb2.Status, error: Exception) -> web.Res
 
 @web.middleware
 async def error_boundary(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Respond to a failed request with the status of its error."""
+    """Convert exceptions raised by a handler to Connect error responses."""
     try:
         return await handler(request)
     except (web.HTTPException, ConnectionError):

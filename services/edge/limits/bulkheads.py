@@ -14,19 +14,19 @@ from services.calls.caller import Caller
 from services.calls.methods import METHOD_TABLE
 
 RETRY_S = 1.0
-# Wall seconds that a call may wait for a slot. Clients often give up after 30 s, so they need a response earlier.
+# The maximum wait for a slot, in wall-clock seconds. Clients often time out after 30 s, so respond well before that.
 WAIT_LIMIT_S = 10.0
 
 
 @dataclass(frozen=True, slots=True)
 class Width:
-    """The size of a bulkhead.
+    """A bulkhead's capacity.
 
     Attributes:
-        running: How many calls may run.
-        waiting: How many calls may wait.
-        per_caller: How many of all these may belong to one caller.
-        wait_limit_s: Wall seconds that a call waits before it is refused.
+        running: The maximum number of concurrent requests.
+        waiting: The maximum number of queued requests.
+        per_caller: The maximum number of running and queued requests per caller.
+        wait_limit_s: How long a request can be queued before it is rejected, in wall-clock seconds.
     """
 
     running: int
@@ -35,9 +35,9 @@ class Width:
     wait_limit_s: float = WAIT_LIMIT_S
 
 
-# The bulkhead of all calls without a token, whatever their method.
+# The bulkhead for all requests without a token, regardless of method.
 VISITORS = "visitors"
-# The bulkheads that the options of the contract name.
+# The bulkheads referenced by method options in the protobuf schema.
 _CONTRACT_BULKHEADS = {
     name
     for method in METHOD_TABLE.values()
@@ -47,43 +47,43 @@ _CONTRACT_BULKHEADS = {
 
 WIDTHS: Mapping[str, Width] = require_exhaustive(
     {
-        # Each replays a part of the log in a separate process.
+        # Each request replays part of the log in a separate process.
         "reruns": Width(running=1, waiting=16, per_caller=2),
-        # Each reads the whole log, and keeps a file until the caller has received it.
+        # Each reads the whole log, and keeps a file until the caller has downloaded it.
         "exports": Width(running=2, waiting=32, per_caller=1),
         # Each replays the whole log in a separate process.
         "reports": Width(running=1, waiting=16, per_caller=1),
-        # Couriers share a notice, so only a few of these replay the log.
+        # Couriers share the same notice, so only a few of these requests replay the log.
         "notices": Width(running=1, waiting=64, per_caller=1),
         # Each replays 30 days of the log in a separate process.
         "previews": Width(running=2, waiting=8, per_caller=2),
-        # Couriers wait together for one shared replay.
+        # All couriers wait for a single shared replay.
         "pay_previews": Width(running=256, waiting=256, per_caller=2),
-        # They wait together until the newest events are sealed.
+        # These all wait for the latest events to be sealed.
         "checkpoints": Width(running=32, waiting=256, per_caller=4),
-        # Each proves up to 2,000 events.
+        # Each builds proofs for up to 2,000 events.
         "receipts": Width(running=4, waiting=64, per_caller=4),
         # Each rewrites the log.
         "erasures": Width(running=1, waiting=16, per_caller=1),
-        # Each reads a spreadsheet, and searches and prices up to 50 of its rows. One caller cannot fill it.
+        # Each parses a spreadsheet, then geocodes and prices up to 50 rows. No single caller can take every slot.
         "imports": Width(running=3, waiting=16, per_caller=2),
-        # Each is checked against the whole market.
+        # Each is validated against the whole market.
         "publications": Width(running=1, waiting=8, per_caller=2),
-        # Each reads every courier online, or every pair of stops.
+        # Each scans every online courier, or every pair of stops.
         "explanations": Width(running=2, waiting=64, per_caller=4),
         # Tips run one at a time, because a tip for an old job waits for the SQL projections to catch up with the log.
         "tips": Width(running=1, waiting=64, per_caller=4),
-        # Each writes up to 2 MiB to the database, which the log needs too.
+        # Each writes up to 2 MiB to the database, competing with the log.
         "uploads": Width(running=4, waiting=128, per_caller=4),
-        # Each uses a connection to the router, which prices need too.
+        # Each uses a router connection, competing with pricing.
         "routes": Width(running=4, waiting=256, per_caller=8),
-        # Each uses a connection to the database, which the log needs too.
+        # Each uses a database connection, competing with the log.
         "reads": Width(running=8, waiting=256, per_caller=32),
-        # Each waits for an endpoint that may be slow.
+        # Each waits for a potentially slow endpoint.
         "webhooks": Width(running=32, waiting=64, per_caller=2),
-        # Anybody can make these calls, from many addresses.
+        # Anyone can send these requests, from any number of addresses.
         VISITORS: Width(running=2, waiting=64, per_caller=8),
-        # Each waits for the index of addresses, or for a geocoder that may be slow.
+        # Each waits for the address index or a potentially slow geocoder.
         "searches": Width(running=64, waiting=256, per_caller=16),
     },
     _CONTRACT_BULKHEADS | {VISITORS},
@@ -92,14 +92,14 @@ WIDTHS: Mapping[str, Width] = require_exhaustive(
 
 
 class Slot:
-    """A slot among the running calls of a bulkhead. ``release`` frees it before the call ends."""
+    """A running request's slot in a bulkhead. Call ``release`` to free it before the request finishes."""
 
     def __init__(self, bulkhead: Bulkhead) -> None:
         self._bulkhead = bulkhead
         self._held = False
 
     async def acquire(self) -> None:
-        """Wait for a slot. Raises Exhausted if none is free in time."""
+        """Wait for a slot. Raises Exhausted on timeout."""
         await self._bulkhead.wait_for_slot()
         self._held = True
 
@@ -110,7 +110,7 @@ class Slot:
 
     @asynccontextmanager
     async def lend(self) -> AsyncIterator[None]:
-        """Let other calls use the slot during the block, then wait for a slot again."""
+        """Release the slot for the duration of the block, then reacquire it."""
         self.release()
         yield
         await self.acquire()
@@ -127,9 +127,9 @@ class Bulkhead:
 
     @asynccontextmanager
     async def slot(self, caller: Caller) -> AsyncIterator[Slot]:
-        """Wait for a slot and hold it during the block.
+        """Acquire a slot and hold it for the duration of the block.
 
-        Raises Exhausted if the caller has too many such calls, too many calls wait, or no slot is free in time.
+        Raises Exhausted if the caller is at their limit, the queue is full, or the wait times out.
         """
         principal = caller.principal
         if self._callers[principal] >= self._width.per_caller:
@@ -152,7 +152,7 @@ class Bulkhead:
                 del self._callers[principal]
 
     async def wait_for_slot(self) -> None:
-        """Wait until another call may run. Raises Exhausted if that takes too long."""
+        """Wait for a free slot and take it. Raises Exhausted on timeout."""
         self._waiting += 1
         try:
             async with asyncio.timeout(self._width.wait_limit_s):

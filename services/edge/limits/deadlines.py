@@ -13,15 +13,15 @@ from services.calls import errors
 from services.edge.limits.bulkheads import RETRY_S
 from services.runtime.tasks import time_limit
 
-# Respond this many wall seconds before the deadline. The margin is at most a tenth of the remaining time.
+# Respond this many wall-clock seconds before the deadline. The margin is capped at a tenth of the remaining time.
 MARGIN_S = 1.0
 
 
 def respond_before_deadline(left_s: float | None) -> AbstractAsyncContextManager[asyncio.Timeout]:
     """Cancel the block shortly before the caller's deadline, and raise Exhausted.
 
-    ``left_s``: wall seconds until the deadline, None without one. Background work that the block has started, such as
-    an erasure, continues, and a repeated request returns its result.
+    ``left_s`` is the time remaining in wall-clock seconds, or None if there is no deadline. Background work started by
+    the block, such as an erasure, keeps running, and a retry returns its result.
     """
     text = "the response was not ready before your deadline: send the same request again with a longer deadline"
     limit_s = None if left_s is None else time_limit_s(left_s)
@@ -29,9 +29,9 @@ def respond_before_deadline(left_s: float | None) -> AbstractAsyncContextManager
 
 
 def until_deadline(left_s: float | None) -> AbstractAsyncContextManager[asyncio.Timeout]:
-    """Cancel the block at the caller's deadline, and raise FailedCall. gRPC does this by itself.
+    """Cancel the block at the caller's deadline, and raise FailedCall. Only needed for HTTP, as gRPC has this built in.
 
-    ``left_s``: wall seconds until the deadline, None without one.
+    ``left_s`` is the time remaining in wall-clock seconds, or None if there is no deadline.
     """
     if left_s == 0:
         raise _deadline_error()
@@ -39,7 +39,7 @@ def until_deadline(left_s: float | None) -> AbstractAsyncContextManager[asyncio.
 
 
 def time_limit_s(left_s: float) -> float:
-    """Return how many wall seconds a call may take when its caller waits for ``left_s``."""
+    """Return the time limit, in wall-clock seconds, for a request whose deadline is ``left_s`` away."""
     return max(left_s - min(MARGIN_S, left_s / 10), 0.0)
 
 

@@ -22,15 +22,15 @@ from services.calls.methods import Method
 from services.edge.limits.bulkheads import RETRY_S, WIDTHS, Bulkhead, Slot
 from services.runtime.token_buckets import make_buckets, take_tokens
 
-# --- Calls in progress
+# --- In-flight requests
 
 
 class InFlight:
-    """Counts a call during each ``with`` block.
+    """A context manager that counts and limits in-flight requests.
 
     Args:
-        max_calls: Beyond this many calls, entering the block raises Exhausted.
-        count_refused: Called with the name of the limit for each refused call.
+        max_calls: The concurrency limit. Entering the block raises Exhausted once it is reached.
+        count_refused: Called with the limit's name for each rejected request.
     """
 
     __slots__ = ("_count", "_count_refused", "_max_calls")
@@ -52,7 +52,7 @@ class InFlight:
 
     @asynccontextmanager
     async def lend(self) -> AsyncIterator[None]:
-        """Do not count a call during the block. It counts again afterwards, even if that exceeds the limit."""
+        """Exclude a request from the count during the block. It is added back afterwards, even above the limit."""
         self._count -= 1
         try:
             yield
@@ -64,12 +64,12 @@ class InFlight:
 
 
 class OpenStreams:
-    """Counts open streams.
+    """A limit on the number of open streams.
 
     Args:
-        max_total: How many streams may be open.
-        max_per_holder: How many streams one holder may have open.
-        count_refused: Called with the name of the limit for each refused stream.
+        max_total: The maximum number of open streams overall.
+        max_per_holder: The maximum number of open streams per caller or address.
+        count_refused: Called with the limit's name for each rejected stream.
     """
 
     def __init__(self, max_total: int, max_per_holder: int, count_refused: Callable[[str], None]) -> None:
@@ -81,7 +81,7 @@ class OpenStreams:
 
     @contextmanager
     def slot(self, holder: str) -> Iterator[None]:
-        """Count a stream during the block. Raises Exhausted if this holder, or all together, have too many."""
+        """Count a stream for the duration of the block. Raises Exhausted at the per-holder or overall limit."""
         if self._open >= self._max_total:
             text = f"all {self._max_total} streams of this kind are in use: try again later"
             raise self._refuse("streams", text)
@@ -104,21 +104,21 @@ class OpenStreams:
         return Exhausted("TOO_MANY_STREAMS", text, RETRY_S)
 
 
-# --- A pause before a refusal, which slows down callers who retry at once
+# --- Delayed rejections, which slow down callers that retry immediately
 
 PAUSE_S = 0.4
 # The jitter advances by this fraction (modulo 1) with each pause. The golden ratio spreads the pauses evenly.
 JITTER_STEP = 0.618
-# Refusals that may pause at the same time. Further ones are sent at once.
+# The maximum number of rejections delayed at a time. Any more are sent immediately.
 MAX_PAUSING = 500
 
 
 class SlowRefusals:
-    """Delays refusals. The pauses differ, so that callers who are refused together do not all return together.
+    """A jittered delay for rejections, so that callers rejected together do not all retry together.
 
     Args:
-        pause_s: Mean wall seconds of a pause.
-        max_pausing: How many refusals may pause at the same time.
+        pause_s: The mean delay, in wall-clock seconds.
+        max_pausing: The maximum number of rejections delayed at a time.
     """
 
     def __init__(self, pause_s: float = PAUSE_S, max_pausing: int = MAX_PAUSING) -> None:
@@ -128,7 +128,7 @@ class SlowRefusals:
         self._jitter = 0.0
 
     async def pause(self) -> None:
-        """Wait before a refusal, unless too many others wait."""
+        """Delay a rejection, unless too many are already being delayed."""
         if self.pausing >= self._max_pausing:
             return
 
@@ -140,16 +140,16 @@ class SlowRefusals:
             self.pausing -= 1
 
 
-# --- All limits of an edge
+# --- The edge's combined limits
 
-# The size of a burst, in seconds of the rate.
+# Burst sizes, expressed as seconds' worth of the sustained rate.
 CALL_BURST_S = 5
 POSITION_BURST_S = 60
 CAPACITY_BURST_S = 0.25
-# After calls have queued, quotes are limited to this share of the capacity for this many wall seconds.
+# When requests start to queue, quotes are limited to this share of capacity for this many wall-clock seconds.
 SHED_SHARE = 0.05
 SHED_S = 30.0
-# Values of the label ``limit`` of the metric ``gig_refused_total``.
+# Values of the ``limit`` label on the ``gig_refused_total`` metric.
 LIMIT_NAMES = (
     "calls",
     "pings",
@@ -164,23 +164,23 @@ LIMIT_NAMES = (
     "requests",
     "connections",
 )
-# Requests a second without a token from one address: to the HTTP port, to health and to reflection.
+# The per-address rate limit for requests without a token, covering the HTTP port, health checks and reflection.
 REQUESTS_PER_SECOND = 100
-# Open streams of health and reflection without a token: in total, and from one address.
+# Limits on health and reflection streams opened without a token, overall and per address.
 ANONYMOUS_STREAMS = 500
 ANONYMOUS_STREAMS_PER_ADDRESS = 100
-# The limit of calls that finish work in progress, as a multiple of `calls_in_flight`.
+# The concurrency limit for requests that finish ongoing work, as a multiple of `calls_in_flight`.
 FINISHING_FACTOR = 4
-# A message costs one call, and one more for each full block of this many bytes.
+# A message costs one request, plus one for each full block of this many bytes.
 BYTES_PER_CALL = 32 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Quotas:
-    """The limits from the settings.
+    """The configured limits.
 
-    Each caller has ``calls_per_second`` and ``streams_per_caller``, and each courier ``pings_per_second``, which counts
-    positions. All callers share ``capacity`` (calls per second), ``calls_in_flight`` and ``streams``.
+    ``calls_per_second`` and ``streams_per_caller`` apply per caller, and ``pings_per_second`` limits each courier's GPS
+    fixes. ``capacity`` (requests per second), ``calls_in_flight`` and ``streams`` are shared by all callers.
     """
 
     calls_per_second: int = 50
@@ -197,7 +197,7 @@ class Limits:
         self.slow_refusals = SlowRefusals()
 
         self._calls = make_buckets(quotas.calls_per_second, CALL_BURST_S)
-        # The largest batch always fits.
+        # Make the burst large enough for a maximum-size batch.
         position_burst_s = max(POSITION_BURST_S, MAX_BATCH / quotas.pings_per_second)
         self._positions = make_buckets(quotas.pings_per_second, position_burst_s)
         self._addresses = make_buckets(REQUESTS_PER_SECOND, CALL_BURST_S)
@@ -205,7 +205,7 @@ class Limits:
         self._estimates = make_buckets(math.ceil(quotas.capacity * SHED_SHARE), 1.0)
         self._shed_until_s = -math.inf
 
-        # Two counters, keyed by the option ``finishes_work``.
+        # Two counters, keyed by the ``finishes_work`` method option.
         self._in_flight = {
             False: InFlight(quotas.calls_in_flight, self.count_refused),
             True: InFlight(quotas.calls_in_flight * FINISHING_FACTOR, self.count_refused),
@@ -221,7 +221,7 @@ class Limits:
             self._refused.labels(limit)
 
     def charge_calls(self, caller: Caller, cost: int = 1) -> None:
-        """Charge ``cost`` calls to a caller. Raises Exhausted if this caller calls too often."""
+        """Charge ``cost`` requests to a caller's rate limit. Raises Exhausted if the limit is exceeded."""
         if not cost:
             return
 
@@ -231,9 +231,9 @@ class Limits:
             raise self._refuse("calls", "TOO_MANY_CALLS", text, retry_s)
 
     def charge_message(self, caller: Caller, cost: int) -> float:
-        """Charge a message of a stream as ``cost`` calls, and return 0.
+        """Charge a stream message as ``cost`` requests, and return 0.
 
-        If the caller has too few calls left, charge nothing and return the seconds until there are enough.
+        If that would exceed the caller's rate limit, charge nothing and return the number of seconds to wait instead.
         """
         wait_s = take_tokens(self._calls, caller.principal, self._cap_cost(cost))
         if wait_s:
@@ -241,26 +241,26 @@ class Limits:
         return wait_s
 
     def charge_request(self, address: str, cost: int = 1) -> None:
-        """Charge a request without a token. Raises Exhausted if its address sends too many."""
+        """Charge a request without a token to its address's rate limit. Raises Exhausted if the limit is exceeded."""
         retry_s = take_tokens(self._addresses, address, cost)
         if retry_s:
             text = f"more than {REQUESTS_PER_SECOND} requests a second without a token: wait, or sign in"
             raise self._refuse("requests", "TOO_MANY_CALLS", text, retry_s)
 
     def _cap_cost(self, cost: int) -> int:
-        """Return the cost, but at most half of a bucket, so that a caller who waits can always send the message."""
+        """Cap the cost at half the bucket size, so that any message can be sent if the caller waits long enough."""
         return min(cost, max(self.quotas.calls_per_second * CALL_BURST_S // 2, 1))
 
     def would_refuse(self, caller: Caller) -> bool:
-        """Return whether the next call of this caller would exceed the caller's own limit. Charges nothing."""
+        """Return whether the caller's next request would exceed their rate limit, without charging anything."""
         return bool(self._calls.peek(caller.principal).remaining < 1)
 
     def begin_shedding(self) -> None:
-        """Limit the methods with the option ``is_shed_first`` for a while, because calls are queueing."""
+        """Temporarily throttle the methods marked ``is_shed_first``, because requests are queueing."""
         self._shed_until_s = monotonic() + SHED_S
 
     def beyond_capacity(self, method: Method) -> bool:
-        """Charge a call to the capacity of the server; return whether the capacity is used up."""
+        """Charge a request to the server's overall capacity, and return whether it must be rejected."""
         is_limited = method.serving.is_shed_first and monotonic() < self._shed_until_s
         is_shed = is_limited and take_tokens(self._estimates, "all", 1)
         if not is_shed and not take_tokens(self._capacity, "all", 1):
@@ -269,9 +269,9 @@ class Limits:
         return True
 
     def charge_positions(self, courier_id: str, count: int) -> None:
-        """Charge positions of a courier. An empty batch costs as much as one position.
+        """Charge GPS fixes to a courier's rate limit. An empty batch counts as one fix.
 
-        Raises Exhausted if the courier sends too many; none of the batch may be used then.
+        Raises Exhausted if the limit is exceeded, in which case the whole batch must be discarded.
         """
         retry_s = take_tokens(self._positions, courier_id, max(count, 1))
         if retry_s:
@@ -279,23 +279,23 @@ class Limits:
             raise self._refuse("pings", "TOO_MANY_PINGS", text, retry_s)
 
     def bulkhead_slot(self, bulkhead: str, caller: Caller) -> AbstractAsyncContextManager[Slot]:
-        """Hold a slot in a bulkhead during the block. Raises Exhausted if none is free."""
+        """Hold a bulkhead slot for the duration of the block. Raises Exhausted if none is available."""
         return self._bulkheads[bulkhead].slot(caller)
 
     def in_flight(self, method: Method) -> InFlight:
-        """Return the counter of calls in progress for a method that has no bulkhead."""
+        """Return the in-flight request counter for a method that has no bulkhead."""
         return self._in_flight[method.serving.finishes_work]
 
     def stream_slot(self, caller: Caller) -> AbstractContextManager[None]:
-        """Count an open stream during the block. Raises Exhausted if this caller, or the server, has too many."""
+        """Count an open stream for the duration of the block. Raises Exhausted at the per-caller or overall limit."""
         return self._streams.slot(caller.principal)
 
     def anonymous_stream_slot(self, address: str) -> AbstractContextManager[None]:
-        """Count an open stream without a token. Raises Exhausted if its address, or the server, has too many."""
+        """Count a stream opened without a token. Raises Exhausted at the per-address or overall limit."""
         return self._anonymous_streams.slot(address)
 
     def count_refused(self, limit: str) -> None:
-        """Count a refusal in the metric. ``limit``: one of LIMIT_NAMES."""
+        """Increment the rejection metric for ``limit``, which must be one of LIMIT_NAMES."""
         self._refused.labels(limit).inc()
 
     def _refuse(self, limit: str, reason: str, text: str, retry_s: float) -> Exhausted:
@@ -303,13 +303,13 @@ class Limits:
         return Exhausted(reason, text, retry_s)
 
 
-# --- Refusals beyond the capacity
+# --- Overload errors
 
-# The delays differ, so that refused clients do not all come back at the same moment.
+# Vary the delays, so that rejected clients do not all retry at the same moment.
 RETRY_DELAYS_S = (0.5, 0.9, 1.3, 1.7, 0.7, 1.1, 1.5, 1.9)
 
 
 def cycle_overload_errors() -> Iterator[Exhausted]:
-    """Yield an endless sequence of errors for refused calls, cycling through RETRY_DELAYS_S."""
+    """Yield an endless sequence of overload errors, cycling through RETRY_DELAYS_S."""
     for delay_s in itertools.cycle(RETRY_DELAYS_S):
         yield Exhausted("OVERLOADED", "the server is at capacity: try again later", delay_s)

@@ -1,8 +1,8 @@
-"""Measure how long new calls wait inside gRPC before the server sees them.
+"""Measure how long new requests wait inside gRPC before the server sees them.
 
-gRPC hands one waiting call to Python every few iterations of the event loop, and does not say how long it waited. A
-saturated server can therefore queue calls for seconds while its handlers look fast. The probe calls the server over a
-private socket, so that it waits in the same queue.
+gRPC hands one queued request to Python every few event loop iterations, and does not report how long it waited. A
+saturated server can therefore queue requests for seconds while its handlers look fast. The probe calls the server over
+a private socket, so that it waits in the same queue.
 """
 
 from __future__ import annotations
@@ -18,20 +18,20 @@ from prometheus_client import CollectorRegistry, Histogram
 
 from services.edge.limits.limits import Limits
 
-# Wall seconds between two probes.
+# The interval between probes, in wall-clock seconds.
 EVERY_S = 0.5
-# Calls that wait longer than this many wall seconds make the edge shed load.
+# The edge sheds load when the queueing delay exceeds this many wall-clock seconds.
 MAX_DELAY_S = 0.25
 BUCKETS_S = (0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0)
 
 
 class QueueProbe:
-    """Exports the queueing delay, and sheds load when it is long. The gRPC server must listen on ``address``."""
+    """A probe that exports the queueing delay and sheds load if it is high. The server must listen on ``address``."""
 
     def __init__(self, limits: Limits, registry: CollectorRegistry) -> None:
         self._limits = limits
         folder = mkdtemp(prefix="gig-probe-")
-        # A finaliser also cleans up after a server that fails to start, and so never runs the probe.
+        # A finaliser ensures cleanup even if the server fails to start and the probe never runs.
         self._remove_folder = weakref.finalize(self, rmtree, folder, ignore_errors=True)
         self.address = f"unix:{folder}/grpc"
 
@@ -42,7 +42,7 @@ class QueueProbe:
         """Probe until cancelled."""
         try:
             async with grpc.aio.insecure_channel(self.address) as channel:
-                # No service has this method, so the server rejects it at once, without a token or any other work.
+                # This method does not exist, so the server rejects it immediately, without even authenticating.
                 probe: grpc.aio.UnaryUnaryMultiCallable[bytes, bytes] = channel.unary_unary("/gig.probe/Probe")
                 while True:
                     await asyncio.sleep(EVERY_S)

@@ -23,20 +23,20 @@ from services.calls.bus import MarketEntry
 from services.calls.call import Call
 from services.calls.caller import ALL_MARKETS, MARKET, Caller
 
-# Fields with ids of records. Each id begins with the id of its market.
+# Fields that contain record IDs. Every record ID starts with its market's ID.
 RECORD_IDS = ("job_id", "series_id", "quote_id", "offer_id", "decision_id", "review_id", "nudge_id")
-# The field that chooses the market, in requests without a job.
+# The position field that determines the market, for requests without a job.
 POSITIONS = {
     job_service_pb.GetAvailabilityRequest: "pickup",
     job_service_pb.SearchAddressesRequest: "near",
     job_service_pb.ReverseGeocodeRequest: "position",
 }
-# The largest number of markets that an error lists.
+# The maximum number of markets listed in an error message.
 MAX_LISTED_MARKETS = 5
 
 
 def find_markets_at(entries: Sequence[MarketEntry], latitude: float, longitude: float) -> list[str]:
-    """Return the markets whose service area contains a position. If there are none, return those without an area.
+    """Return the markets whose service area contains a position, falling back to those without a service area.
 
     A market without a service area accepts jobs everywhere.
     """
@@ -48,10 +48,10 @@ def find_markets_at(entries: Sequence[MarketEntry], latitude: float, longitude: 
 
 
 def _sort_by_distance(entries: Sequence[MarketEntry], latitude: float, longitude: float) -> list[tuple[str, float]]:
-    """Return (market, metres to its service area), the nearest first. Each entry must have a service area."""
+    """Return (market ID, metres to its service area) pairs, nearest first. Every entry must have a service area."""
     areas = np.array([_parse_area(entry.service_area) for entry in entries], object)
     lines = shapely.shortest_line(areas, shapely.Point(longitude, latitude))
-    nearest = shapely.get_coordinates(lines)[::2]  # each line begins in its area
+    nearest = shapely.get_coordinates(lines)[::2]  # each line starts in the service area
 
     latitudes = np.full(len(entries), latitude)
     longitudes = np.full(len(entries), longitude)
@@ -63,7 +63,7 @@ def _sort_by_distance(entries: Sequence[MarketEntry], latitude: float, longitude
 
 @lru_cache(maxsize=4096)
 def _parse_area(service_area: str | None) -> Any:
-    """Return the polygons, prepared for many look-ups."""
+    """Parse a GeoJSON service area, and prepare it for repeated lookups."""
     polygons = shapely.from_geojson(service_area)
     shapely.prepare(polygons)
     return polygons
@@ -72,9 +72,9 @@ def _parse_area(service_area: str | None) -> Any:
 def get_allowed_markets(
     caller: Caller, markets: Mapping[str, MarketEntry], requested_id: str = ""
 ) -> Mapping[str, MarketEntry]:
-    """Return the markets in which the caller's token is valid. A token that names none is valid in the only market.
+    """Return the markets that the caller's token covers. A token with no markets is valid on a single-market server.
 
-    Raises NotAllowed if there is no such market, or if ``requested_id`` names another one.
+    Raises NotAllowed if the token does not cover any of this server's markets, or does not cover ``requested_id``.
     """
     if ALL_MARKETS in caller.markets:
         return markets
@@ -97,13 +97,13 @@ def get_allowed_markets(
 
 
 def choose_market(call: Call[Any], all_markets: Mapping[str, MarketEntry]) -> str:
-    """Return the id of the call's market. If the token is valid in only one market, calls need not name it.
+    """Return the ID of the market that a request is for. It can be omitted if the token covers only one market.
 
     Raises:
         NotAllowed: The token is not valid in the market.
         NotFound: The market is unknown.
-        InvalidField: The call does not say which market it means.
-        NotServed: No market is known yet.
+        InvalidField: The market cannot be determined from the request.
+        NotServed: No markets are known yet.
     """
     if not all_markets:
         raise NotServed(call.market)
@@ -134,7 +134,7 @@ def choose_market(call: Call[Any], all_markets: Mapping[str, MarketEntry]) -> st
 
 
 def require_market(market_id: str, markets: Mapping[str, MarketEntry]) -> str:
-    """Return the id if the market is known. Raises NotFound."""
+    """Return ``market_id`` if the market exists. Raises NotFound otherwise."""
     if market_id not in markets:
         text = f"there is no market {shorten_for_error(market_id)!r}; there are {_format_markets(markets)}"
         raise NotFound("market", market_id, text)
@@ -142,7 +142,7 @@ def require_market(market_id: str, markets: Mapping[str, MarketEntry]) -> str:
 
 
 def _choose_by_position(field: str, latitude: float, longitude: float, markets: Mapping[str, MarketEntry]) -> str:
-    """Return the market that accepts jobs at a position. ``field``: its path in the request."""
+    """Return the market that accepts jobs at a position. ``field`` is the position's field path, for errors."""
     entries = [entry for entry in markets.values() if entry.service_area is not None]
     market_ids = find_markets_at(entries, latitude, longitude)
     if len(market_ids) == 1:
@@ -172,7 +172,7 @@ def _format_markets(markets: Collection[str]) -> str:
 
 
 def _find_record_ids(request: Message) -> Iterator[str]:
-    """Yield the ids of records in a request and in the messages that it contains."""
+    """Yield the record IDs in a request and its nested messages."""
     for field, value in request.ListFields():
         if field.name in RECORD_IDS and isinstance(value, str):
             yield value
@@ -181,9 +181,9 @@ def _find_record_ids(request: Message) -> Iterator[str]:
 
 
 def _find_position(request: Any) -> tuple[str, Any | None]:
-    """Return the path and the value of the position that chooses the market, such as that of the pickup.
+    """Return the field path and value of the position that determines the market, such as the pickup.
 
-    The value is None if an address stands in its place. The path is empty if the request has no such field.
+    The value is None if the request gives an address instead. The path is empty if the request has no such field.
     """
     field = POSITIONS.get(type(request))
     if field is not None:

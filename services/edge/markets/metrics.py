@@ -11,13 +11,13 @@ from prometheus_client.registry import Collector
 
 
 class RoutingMetrics(Collector):
-    """Numbers by market, read at each scrape. They are plain counters, because every call changes them.
+    """Per-market routing metrics, collected at scrape time. Counts are plain integers, as every request updates them.
 
     Args:
-        get_availability: Returns for each market whether a worker serves it, as far as this edge knows.
+        get_availability: Returns whether each market has a worker, as far as this edge is aware.
 
     Attributes:
-        calls: The number of calls and streams that were passed on.
+        calls: The number of requests and streams forwarded to each market.
     """
 
     def __init__(self, get_availability: Callable[[], Mapping[str, bool]]) -> None:
@@ -34,6 +34,6 @@ class RoutingMetrics(Collector):
         for kind, name, text, by_market in families:
             family = kind(name, text, labels=["market"])
             for market_id in availability:
-                # Counters begin at 0, so that Prometheus sees the first increase.
+                # Export counters from 0, so that Prometheus sees the first increment.
                 family.add_metric([market_id], by_market[market_id])
             yield family

@@ -18,20 +18,20 @@ from services.calls.worker import CourierConnection, Outbox
 
 # The edge stops reading from the app when this many of its messages are unacknowledged.
 MAX_UNACKNOWLEDGED = 256
-# Wall seconds for which a stream waits for the next worker. After that it ends, and the app connects again.
+# How long a stream waits for a new worker, in wall-clock seconds. It then closes, and the app reconnects.
 MAX_WAIT_S = 30.0
-# Wall seconds until the next attempt, unless a worker announces the market earlier. Doubled after each failure, because
-# all streams of a market try at the same time.
+# The retry delay in wall-clock seconds, cut short if a worker announces the market. It doubles after each failure,
+# because all of a market's streams retry at the same time.
 FIRST_RETRY_S = 0.05
 MAX_RETRY_S = 2.0
-# A message of the app, or the refusal of one that the edge has not accepted.
+# A message from the app, or a Refusal standing in for one that the edge rejected.
 SentMessage = courier_pb.ConnectRequest | courier_pb.Refusal
 
 
 class ResumedConnection:
     """A proxy that acts as the CourierConnection towards the edge, and as the Outbox towards the worker.
 
-    ``resuming`` limits how many streams of the market are being resumed at once.
+    ``resuming`` limits how many of the market's streams can resume concurrently.
     """
 
     def __init__(
@@ -45,15 +45,15 @@ class ResumedConnection:
         self._token = call.request.resume_token
         self._last_received = call.request.last_received
 
-        # Unacknowledged messages, in order. They are resent to the next worker, which handles each number once.
+        # Unacknowledged messages, in order. They are resent to the next worker, which deduplicates them by number.
         self._unacknowledged: list[SentMessage] = []
-        # Set after the next acknowledgement, if the edge waits for one.
+        # Set on the next acknowledgement, if the edge is waiting for one.
         self._acknowledged: asyncio.Event | None = None
         self._resume_task: asyncio.Task[None] | None = None
         self._welcomed = False
         self._finished = False
         self._closed = False
-        # Whether the new connection was lost too, during the current attempt to resume.
+        # Whether the new connection was also lost during the current attempt to resume.
         self._lost = False
 
         self._connection: CourierConnection = bus.connect(market_id, call, self)
@@ -112,10 +112,10 @@ class ResumedConnection:
         else:
             self._lost = True
 
-    # --- the next worker
+    # --- failover
 
     async def _resume(self) -> None:
-        """Continue the session with the worker that serves the market now."""
+        """Resume the session on the market's new worker, retrying with backoff."""
         until_s = monotonic() + MAX_WAIT_S
         retry_s = FIRST_RETRY_S
         while monotonic() < until_s and not self._closed:
@@ -141,15 +141,15 @@ class ResumedConnection:
         self._outbox.end(NotServed(self._market_id))
 
     def _build_next_hello(self) -> Call[courier_pb.Hello]:
-        """Return the call that continues the session after the last message that the app has received."""
+        """Build a hello that resumes the session after the last message the app received."""
         hello = copy_message(self._call.request)
         hello.resume_token = self._token
         hello.last_received = self._last_received
-        hello.ClearField("client_time")  # it is the time of the first hello
+        hello.ClearField("client_time")  # stale, as it dates from the first hello
         return replace(self._call, request=hello)
 
     async def _send_again(self) -> None:
-        """Send what the last worker has not acknowledged."""
+        """Resend the messages that the previous worker did not acknowledge."""
         for message in tuple(self._unacknowledged):
             if isinstance(message, courier_pb.Refusal):
                 self._connection.refuse(message.number, message.status)
@@ -160,14 +160,14 @@ class ResumedConnection:
             self._connection.finish()
 
     def _send_state(self, welcome: courier_pb.Welcome) -> None:
-        """Send the courier's state as changes, because the app has got its welcome from an earlier worker."""
+        """Send the state in a welcome as ordinary updates, because an earlier worker has already welcomed the app."""
         if welcome.courier.courier_id:
             self._outbox.send(courier_pb.ConnectResponse(courier=welcome.courier))
         for job in welcome.jobs:
             self._outbox.send(courier_pb.ConnectResponse(job=job))
 
     def _forget(self, number: int) -> None:
-        """Forget the messages that an acknowledgement covers."""
+        """Drop the buffered messages up to and including ``number``, which have been acknowledged."""
         covered = 0
         while covered < len(self._unacknowledged) and self._unacknowledged[covered].number <= number:
             covered += 1

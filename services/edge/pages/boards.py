@@ -24,7 +24,7 @@ Choice = TypeVar("Choice")
 
 
 async def serve_catalogue(_request: web.Request) -> web.Response:
-    """Serve GET /live/catalogue: the declarations of the boards and the measures, without any value."""
+    """Serve GET /live/catalogue: the dashboard and measure definitions, without any data."""
     catalogue = {
         "boards": BOARDS,
         "periods_s": list(WINDOWS_S),
@@ -40,8 +40,8 @@ def _describe_measure(measure: Measure) -> dict[str, Any]:
 
 
 async def serve_curves(router: Router, prometheus: PrometheusStatus, request: web.Request) -> web.Response:
-    """Serve GET /live/curves?board=gig-pay&period=3600: the result of ``fetch_curves``, or the ``reason`` for none."""
-    # Also on a server whose other pages need no token, because a curve at night describes one person.
+    """Serve GET /live/curves?board=gig-pay&period=3600: the time series, or the ``reason`` they are unavailable."""
+    # Require a token even if other pages are public, because at night a time series may describe a single person.
     sign_in.check_role(request, access.PAGES["live/curves"])
     caller = sign_in.require_caller(request)
     market_id = router.choose_page_market(get_requested_market(request), caller)

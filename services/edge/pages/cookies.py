@@ -11,14 +11,14 @@ from aiohttp import hdrs, web
 from dispatcher.core.errors import NotAllowed
 from services.edge.http.requests import PUBLIC_URL, get_own_origin
 
-# Browsers drop a cookie of more than 4,096 bytes, so longer values are split.
+# Browsers drop cookies larger than 4,096 bytes, so longer values are split across several.
 PART_LENGTH = 3800
 SAFE_METHODS = (hdrs.METH_GET, hdrs.METH_HEAD, hdrs.METH_OPTIONS)
 
 
 @dataclass(frozen=True, slots=True)
 class Cookie:
-    """A value of any length that scripts cannot read. Browsers send it with requests for ``path`` and below."""
+    """An HttpOnly cookie that can store a value of any length. Browsers send it with requests under ``path``."""
 
     name: str
     path: str
@@ -30,7 +30,7 @@ class Cookie:
         return "".join(itertools.takewhile(bool, parts))
 
     def write(self, request: web.Request, response: web.Response, value: str, lifetime_s: float = 0) -> None:
-        """Replace the value. An empty one deletes the cookie."""
+        """Set the cookie, or delete it if ``value`` is empty."""
         parts = [value[start : start + PART_LENGTH] for start in range(0, len(value), PART_LENGTH)]
         for number, part in enumerate(parts):
             response.set_cookie(
@@ -55,24 +55,24 @@ class Cookie:
 
 
 TOKEN = Cookie("gig-token", "/")
-# From an identity provider: the token that gets new tokens, and the ID token, which names the session to end there.
+# Tokens from an identity provider: the refresh token, and the ID token, which identifies the session at sign-out.
 REFRESH_TOKEN = Cookie("gig-refresh", "/session")
 ID_TOKEN = Cookie("gig-id", "/session")
-# Marks a signed-out browser, so that its next sign-in asks for the password. Otherwise the provider would reuse the old
-# session, which markets refuse.
+# Marks a signed-out browser, so that its next sign-in prompts for a password. Otherwise the provider would reuse the
+# old session, which markets reject.
 SIGNED_OUT = Cookie("gig-signed-out", "/session", "Lax")
 
 
 def clear(request: web.Request, response: web.Response) -> None:
-    """Delete all cookies of a session."""
+    """Delete all session cookies."""
     for cookie in (TOKEN, REFRESH_TOKEN, ID_TOKEN, SIGNED_OUT):
         cookie.write(request, response, "")
 
 
 def check_origin(request: web.Request, *, for_apps: bool) -> None:
-    """Raise NotAllowed if a page of another origin uses the session's cookie, or changes something.
+    """Raise NotAllowed if a cross-origin request uses the session cookie or could change state.
 
-    ``for_apps``: whether the request calls a method that apps of other origins may call with a token of their own.
+    ``for_apps`` is true for methods that cross-origin apps are allowed to call with their own token.
     """
     if not _is_foreign(request):
         return
@@ -88,11 +88,11 @@ def check_origin(request: web.Request, *, for_apps: bool) -> None:
 
 
 def _is_foreign(request: web.Request) -> bool:
-    """Return whether a browser says that a page of another origin sends the request. Other clients say nothing."""
+    """Return whether the browser's headers mark the request as cross-origin. Other clients omit these headers."""
     if site := request.headers.get("Sec-Fetch-Site"):
         return site not in ("same-origin", "none")
 
     origin = request.headers.get(hdrs.ORIGIN)
-    # Without public_url, also accept https: a proxy may terminate TLS, so that the request arrives as http.
+    # Without public_url, also accept HTTPS: a proxy may terminate TLS, in which case the request arrives over HTTP.
     proxy_origin = request.app[PUBLIC_URL] or f"https://{request.host}"
     return origin not in (None, get_own_origin(request), proxy_origin)

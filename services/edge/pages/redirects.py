@@ -32,11 +32,11 @@ log = logging.getLogger(__name__)
 
 START = "/session/start"
 CALLBACK = "/session/callback"
-# The secret of a sign-in in progress, and the page to return to. It must come back with the provider's redirect.
+# Stores a pending sign-in's secret and return page. It is SameSite=Lax so that the provider's redirect includes it.
 ATTEMPT = cookies.Cookie("gig-sign-in", CALLBACK, "Lax")
-# Seconds that a person may take at the provider.
+# How long a person has to sign in at the provider, in seconds.
 ATTEMPT_S = 900
-# The only addresses to return to: the pages of this server.
+# Return URLs are restricted to this server's own pages.
 OWN_PAGE = re.compile(rf"/({'|'.join(PAGES)})([?#][!-~]{{0,1000}})?")
 
 FAILED = N_("The sign-in was cancelled, took too long, or was refused.")
@@ -66,7 +66,7 @@ FAILURE_PAGE = """<!doctype html>
 
 
 class Redirects:
-    """The pages as a client of the provider. ``tokens``: checks the provider's tokens."""
+    """The web UI's OpenID Connect client. ``tokens`` verifies the tokens that the provider issues."""
 
     def __init__(self, settings: Settings, tokens: Tokens, provider: Provider) -> None:
         self._settings = settings
@@ -76,11 +76,11 @@ class Redirects:
     async def start(self, request: web.Request) -> web.Response:
         """Serve GET /session/start: redirect the browser to the provider.
 
-        The query parameter ``next`` names the page to return to. With ``again``, the provider asks for the password.
+        The ``next`` query parameter specifies the page to return to, and ``again`` forces a password prompt.
         """
         page = _sanitize_return_page(request.query.get("next", ""))
-        # The provider may know another person, and sign them in at once. So only a button of a page may replace a
-        # session. Another site's link comes without the cookie.
+        # The provider may have a session for someone else and sign them in silently, so only our own pages may replace
+        # a session. A link from another site arrives without the cookie, so we cannot tell whether there is one.
         site = request.headers.get("Sec-Fetch-Site", "same-origin")
         if site != "same-origin" and (site != "none" or cookies.TOKEN.read(request)):
             return _redirect(page)
@@ -115,7 +115,7 @@ class Redirects:
         return response
 
     async def callback(self, request: web.Request) -> web.Response:
-        """Serve GET /session/callback: exchange the provider's code for tokens, and return to the page."""
+        """Serve GET /session/callback: exchange the authorisation code for tokens, and redirect back to the page."""
         secret, _, encoded_page = ATTEMPT.read(request).partition(".")
         page = _sanitize_return_page(unquote(encoded_page.replace("!", "%")))
         query = request.query
@@ -142,19 +142,19 @@ class Redirects:
         return response
 
     async def renew(self, request: web.Request) -> web.Response:
-        """Get new tokens if the browser has a refresh token. Raises MarketUnavailable."""
+        """Refresh the tokens if the browser has a refresh token. Raises MarketUnavailable."""
         response = web.Response(status=204)
         if refresh_token := cookies.REFRESH_TOKEN.read(request):
             try:
                 tokens = await self._request_tokens("refresh_token", {"refresh_token": refresh_token})
                 await self._store_tokens(request, response, tokens)
             except Unauthenticated:
-                # The session at the provider has ended. The current token works until it expires.
+                # The provider's session has ended. The current token remains valid until it expires.
                 cookies.REFRESH_TOKEN.write(request, response, "")
         return response
 
     def sign_out_url(self, request: web.Request) -> str:
-        """Return where the browser ends its session at the provider; empty if it has none, or cannot end it."""
+        """Return the provider's sign-out URL, or an empty string if there is no session or no sign-out endpoint."""
         discovery = self._provider.discovery
         id_token = cookies.ID_TOKEN.read(request)
         if not id_token or discovery is None or not discovery.end_session_endpoint:
@@ -166,7 +166,7 @@ class Redirects:
         return str(URL(discovery.end_session_endpoint).update_query(query))
 
     async def _get_discovery(self) -> Discovery:
-        """Return a discovery document with the endpoints for sign-in. Raises MarketUnavailable."""
+        """Return the discovery document. Raises MarketUnavailable if it is missing or has no sign-in endpoints."""
         if self._provider.discovery is None or self._provider.failure:
             await self._provider.catch_up()
 
@@ -176,7 +176,7 @@ class Redirects:
         return discovery
 
     async def _request_tokens(self, grant_type: str, form: dict[str, str]) -> dict[str, str]:
-        """Return the tokens that the provider grants. Raises Unauthenticated if it refuses, or MarketUnavailable."""
+        """Request tokens from the provider. Raises Unauthenticated if denied, or MarketUnavailable on an outage."""
         discovery = await self._get_discovery()
         client_id = self._provider.client_id
         form = form | {"grant_type": grant_type, "client_id": client_id}
@@ -203,7 +203,7 @@ class Redirects:
         return {name: value for name, value in content.items() if isinstance(value, str)}
 
     async def _store_tokens(self, request: web.Request, response: web.Response, tokens: dict[str, str]) -> None:
-        """Store the provider's tokens in cookies. Raises as Tokens.verify_token does."""
+        """Store the provider's tokens in cookies. Raises the same errors as ``Tokens.verify_token``."""
         max_lifetime_s = parse_lifetime(self._settings.token_max_lifetime)
         # The cookie outlives its token, because a renewal reads the expired token to check for a sign-out.
         cookies.TOKEN.write(request, response, await self._choose_token(tokens), max_lifetime_s)
@@ -217,7 +217,7 @@ class Redirects:
             cookies.ID_TOKEN.write(request, response, hint, max_lifetime_s)
 
     async def _choose_token(self, tokens: dict[str, str]) -> str:
-        """Return the access token if it is valid for this server, or else the ID token."""
+        """Return the access token if it is valid for this server, and the ID token otherwise."""
         token = tokens.get("access_token", "")
         try:
             await self._tokens.verify_token(token)
@@ -228,13 +228,13 @@ class Redirects:
 
 
 def _hash(text: str) -> str:
-    """Return the SHA-256 of a text as PKCE writes it."""
+    """Return a string's SHA-256 hash in unpadded base64url, as PKCE requires."""
     digest = hashlib.sha256(text.encode(errors="replace")).digest()
     return base64.urlsafe_b64encode(digest).rstrip(b"=").decode()
 
 
 def _encode_for_cookie(page: str) -> str:
-    """Return an address in characters that a cookie holds without quotes."""
+    """Encode a URL using only characters that do not need quoting in a cookie."""
     return quote(page, safe="").replace("%", "!")
 
 
@@ -251,7 +251,7 @@ def _redirect(address: str) -> web.Response:
 
 
 def _render_failure(request: web.Request, page: str, error: Unauthenticated | MarketUnavailable) -> web.Response:
-    """Return a page that says why the sign-in has failed, in the browser's language."""
+    """Render a page, in the browser's language, that explains why the sign-in failed."""
     language = CATALOGUE.language(choose_language_code(request.headers.get(hdrs.ACCEPT_LANGUAGE, "")))
 
     if isinstance(error, MarketUnavailable):

@@ -28,17 +28,17 @@ from services.edge.pages.redirects import START, Redirects
 
 # --- One-time codes
 
-# Letters and digits that cannot be confused with each other; 12 of them are 59 random bits.
+# Letters and digits that are hard to confuse. A 12-character code has 59 bits of entropy.
 ALPHABET = "23456789abcdefghjkmnpqrstuvwxyz"
 CODE_LENGTH = 12
 CODE_LIFETIME_S = 300.0
-# The most unused codes of one caller. A new code then replaces the caller's oldest one.
+# The maximum number of unused codes per caller. Beyond this, a new code replaces the caller's oldest.
 MAX_CODES = 10
 
 
 @dataclass(frozen=True, slots=True)
 class Code:
-    """An unused code. ``expires_s``: when it expires, in monotonic seconds."""
+    """An unused one-time code, which expires at the monotonic time ``expires_s``."""
 
     principal: str
     token: str
@@ -46,11 +46,11 @@ class Code:
 
 
 class LoginCodes:
-    """Stores the tokens of unused codes in memory. ``now``: returns monotonic seconds."""
+    """An in-memory store of one-time codes and their tokens. ``now`` returns the monotonic time in seconds."""
 
     def __init__(self, now: Callable[[], float] = time.monotonic) -> None:
         self._now = now
-        # All codes, the oldest first, and those of each caller.
+        # All codes, oldest first, and an index by caller.
         self._codes: dict[str, Code] = {}
         self._codes_by_principal: dict[str, list[str]] = {}
 
@@ -58,7 +58,7 @@ class LoginCodes:
         return len(self._codes)
 
     def issue(self, principal: str, token: str) -> str:
-        """Return a new code for a token. ``principal``: identifies the caller, as ``Caller.principal`` does."""
+        """Issue a one-time code for a token. ``principal`` is the caller's ``Caller.principal``."""
         now = self._now()
         while self._codes and next(iter(self._codes.values())).expires_s <= now:
             self._remove(next(iter(self._codes)))
@@ -71,12 +71,12 @@ class LoginCodes:
         return code
 
     def peek(self, code: str) -> str | None:
-        """Return the token of a code. Return None if the code is unknown, used or expired."""
+        """Return a code's token without redeeming it, or None if the code is unknown, used or expired."""
         entry = self._codes.get(code)
         return entry.token if entry and self._now() < entry.expires_s else None
 
     def redeem(self, code: str) -> str | None:
-        """Return what ``peek`` returns, and delete the code."""
+        """Delete a code and return its token, or None if the code is unknown, used or expired."""
         token = self.peek(code)
         if code in self._codes:
             self._remove(code)
@@ -97,16 +97,16 @@ ADMISSION = web.AppKey("admission", AdmissionControl)
 LOGIN_CODES = web.AppKey("login_codes", LoginCodes)
 # Set only on a server with an identity provider.
 REDIRECTS = web.AppKey("redirects", Redirects)
-# The key of a request under which it holds its caller, or why it has none.
+# The request key that stores the caller, or the error that prevented authentication.
 _CALLER = web.RequestKey[Caller | DispatchError | FailedCall]("caller")
-# The new token of an invited browser, which the response stores in the cookie.
+# The request key that stores an invited browser's renewed token, which the response writes to the cookie.
 _RENEWED = web.RequestKey[str]("renewed")
-# Wall seconds that a viewer who signs out waits for the markets.
+# How long a sign-out waits for the markets, in wall-clock seconds.
 SIGN_OUT_S = 10.0
 
 
 async def identify(request: web.Request) -> None:
-    """Check the token of a request. Call it once, before the other functions."""
+    """Authenticate a request and store the result on it. Call this once, before any other function in this module."""
     admission = request.app[ADMISSION]
     try:
         if AUTHORIZATION in request.headers:
@@ -127,14 +127,14 @@ def _get_devices(request: web.Request) -> Devices:
 
 
 def _refuse_key(caller: Caller) -> Caller:
-    """Return the caller of a browser's session. Raises Unauthenticated for a key."""
+    """Return the caller, or raise Unauthenticated if they used an API key, which cannot start a browser session."""
     if caller.is_key:
         raise Unauthenticated("TOKEN_INVALID", "a key is for programs, and signs no browser in: ask for an invitation")
     return caller
 
 
 async def _authenticate_cookie(request: web.Request, token: str) -> Caller:
-    """Return the caller of a cookie's token. Renew an invited device's token in the second half of its life."""
+    """Return the caller for a cookie's token. Renew an invited device's token once half its lifetime has passed."""
     if not token.startswith(TOKEN):
         return _refuse_key(await request.app[ADMISSION].verify_token(token))
 
@@ -148,7 +148,7 @@ async def _authenticate_cookie(request: web.Request, token: str) -> Caller:
 
 
 async def store_renewed_token(request: web.Request, response: web.StreamResponse) -> None:
-    """Add the cookie with a renewed token to a response that is about to be sent, which may be a stream."""
+    """Set the cookie for a renewed token just before the response is sent. This also works for streams."""
     if _RENEWED in request and cookies.TOKEN.name not in response.cookies:
         carrier = web.Response()
         cookies.TOKEN.write(request, carrier, request[_RENEWED], SESSION_US / SECOND)
@@ -157,20 +157,20 @@ async def store_renewed_token(request: web.Request, response: web.StreamResponse
 
 
 async def check_signed_in(request: web.Request) -> None:
-    """Treat a viewer whom the page's market has signed out as anonymous."""
+    """Treat the viewer as anonymous if the page's market has signed them out."""
     viewer = get_viewer(request)
     if viewer is None:
         return
 
     try:
-        # Bypass the cache for /session: a page requests it right after a refused call, to learn of a sign-out.
+        # Bypass the cache for /session, which pages request right after a rejected RPC to detect a sign-out.
         await _get_devices(request).check(get_requested_market(request), viewer, ask_again=request.path == "/session")
     except Unauthenticated as error:
         request[_CALLER] = error
 
 
 def require_caller(request: web.Request) -> Caller:
-    """Return the caller. Raises Unauthenticated without a valid token."""
+    """Return the caller. Raises Unauthenticated if the request does not have a valid token."""
     identity = request[_CALLER]
     if not isinstance(identity, Caller):
         raise identity
@@ -190,9 +190,9 @@ def check_role(request: web.Request, roles: Collection[Role]) -> None:
 
 
 def _session_response(request: web.Request, viewer: Caller | None) -> web.Response:
-    """Return the viewer's first role, all roles and id as JSON. They are empty for an anonymous viewer.
+    """Return the viewer's primary role, roles and ID as JSON. All three are empty for an anonymous viewer.
 
-    With an identity provider, it also says where to sign in and out, and when the token expires.
+    With an identity provider, the response also includes the sign-in and sign-out URLs and the token's expiry time.
     """
     content: dict[str, object] = {
         "role": viewer.role if viewer else "",
@@ -220,7 +220,7 @@ def _is_signed_out(request: web.Request) -> bool:
 async def session(request: web.Request) -> web.Response:
     """Serve GET /session: describe the viewer, and delete their cookies if they are signed out.
 
-    If a device's token cannot be checked now, raise that error instead of reporting an anonymous viewer.
+    If a device token cannot currently be verified, raise that error instead of reporting an anonymous viewer.
     """
     identity = request[_CALLER]
     if not isinstance(identity, Caller | Unauthenticated) and cookies.TOKEN.read(request).startswith(TOKEN):
@@ -233,14 +233,14 @@ async def session(request: web.Request) -> web.Response:
 
 
 def _end_session(request: web.Request, response: web.Response) -> None:
-    """Delete the cookies, so that nothing is renewed. The provider must then ask for the password again."""
+    """Delete the cookies so that the session cannot be renewed, and force a password prompt at the next sign-in."""
     cookies.clear(request, response)
     if REDIRECTS in request.app:
         cookies.SIGNED_OUT.write(request, response, "1", SESSION_US / SECOND)
 
 
 async def _read_token(request: web.Request, look_up: Callable[[str], str | None]) -> str:
-    """Return the token or invitation's code in the request's body. ``look_up``: finds the token of a one-time code."""
+    """Read a token or invitation code from the request body. ``look_up`` resolves a one-time code to its token."""
     body = await read_body(request, MAX_TOKEN_LENGTH + 2)  # allows a trailing CRLF
     text = body.decode("utf-8", "replace").strip()
 
@@ -251,9 +251,9 @@ async def _read_token(request: web.Request, look_up: Callable[[str], str | None]
 
 
 async def preview(request: web.Request) -> web.Response:
-    """Return the viewer and the person whom ``sign_in`` would put in their place; no people if they are the same.
+    """Return the current viewer and the person that ``sign_in`` would switch to, or an empty list if they are the same.
 
-    No code is used up. Raises Unauthenticated.
+    The code is not redeemed. Raises Unauthenticated.
     """
     devices = _get_devices(request)
     viewer = require_caller(request)
@@ -267,7 +267,7 @@ async def preview(request: web.Request) -> web.Response:
 
 
 async def sign_in(request: web.Request) -> web.Response:
-    """Sign in with a token, a one-time code for a token, or the code of an invitation, in the request's body.
+    """Sign in with the token, one-time code or invitation code in the request body.
 
     The browser stores the token in a cookie that scripts and other sites cannot use. Raises Unauthenticated.
     """
@@ -286,9 +286,9 @@ async def sign_in(request: web.Request) -> web.Response:
 
 
 async def renew(request: web.Request) -> web.Response:
-    """Get new tokens from the provider, unless a market has signed the viewer out. Raises MarketUnavailable.
+    """Refresh the provider's tokens, unless a market has signed the viewer out. Raises MarketUnavailable.
 
-    The check uses the previous token. Many providers date a renewed token like a new sign-in, which markets accept.
+    The check uses the old token, because many providers timestamp a refreshed one as a new sign-in, which would pass.
     """
     if cookies.REFRESH_TOKEN.read(request):
         try:

@@ -34,7 +34,7 @@ from services.metrics.boards.parts import (
 )
 
 COMPLETED = 'state="completed"'
-# A quote that nobody confirms was never a job.
+# Unconfirmed quotes do not count as jobs.
 WITHOUT_QUOTES = 'state!~"quote_.*"'
 AREA_WAITS = select_series("gig_area_value", 'of="wait"')
 SILENT = current("gig_couriers_silent")

@@ -24,7 +24,7 @@ class PanelKind(Enum):
 
 
 class Unit(Enum):
-    """The units of panels, by their ids in Grafana."""
+    """Panel units. The values are Grafana unit IDs."""
 
     COUNT = "short"
     INDEX = "none"
@@ -35,12 +35,12 @@ class Unit(Enum):
     CALLS_PER_SECOND = "reqps"
     STARS = "suffix:stars"
     MULTIPLIER = "suffix:\N{MULTIPLICATION SIGN}"
-    # Queries give whole units of the currency, such as dollars, and the label ``currency``.
+    # Queries return major currency units, such as dollars, with a ``currency`` label.
     MONEY = "locale"
 
 
 class Span(Enum):
-    """The time that each value of a panel's queries covers, in the words that stand beside its title."""
+    """The time span that each of a panel's values covers. The enum value is shown next to the panel's title."""
 
     NOW = "now"
     MOMENT = "at each moment"
@@ -52,7 +52,7 @@ class Span(Enum):
     LOG = "since the start"
 
 
-# The words for a legend such as "{{cause}}", by label and value. Other labels hold names, which are shown as they are.
+# Display text for legends such as "{{cause}}", by label and value. Other labels contain names, which are shown as is.
 LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
     "cause": {
         "waiting_for_work": "waiting for jobs",
@@ -97,12 +97,12 @@ LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """The value at which a panel turns red.
+    """The threshold at which a panel turns red.
 
     Attributes:
-        value: The panel is red at this value or above.
-        alert: The name of the alert with the same limit.
-        below: Whether the panel is red under the value instead.
+        value: The panel is red at or above this value.
+        alert: The name of the alert that uses the same threshold.
+        below: Whether the panel is red below the value instead.
     """
 
     value: float
@@ -112,15 +112,15 @@ class Limit:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Panel:
-    """A panel of a dashboard.
+    """A dashboard panel.
 
     Attributes:
-        text: The description beside the title.
-        queries: PromQL by legend; a single series needs no legend. A legend is words, or one label: "{{cause}}".
-        span: The time that each value of the queries covers.
-        present: The catalogue's values that stand in for the queries, by legend: the slug of a measure, and the key of
-            its value, or "" if it has only one. They have the measure's own window and unit.
-        empty: Why the queries can have no result. The panel then shows this text.
+        text: The description shown next to the title.
+        queries: PromQL queries by legend, which is plain text, one label ("{{cause}}"), or empty for a single series.
+        span: The time span that each value covers.
+        present: The catalogue measures that can stand in for the queries, by legend. Each is a measure slug and a value
+            key ("" if the measure has only one value). These values use the measure's own window and unit.
+        empty: The message shown when the queries return no data, explaining why.
     """
 
     kind: PanelKind
@@ -136,12 +136,12 @@ class Panel:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """The panels that answer a question: a line of numbers, then a line of the others.
+    """A group of panels that answer one question, laid out as a row of numbers followed by the other panels.
 
     Attributes:
-        measures: The slugs of the measures on this question. The tab lists all their values on request, below the
-            panels. Each measure of the catalogue belongs to one row.
-        audit_tiles: Shown instead of panels. Web pages fill them from the AuditSummary, so they need no Prometheus.
+        measures: The slugs of the related measures. The Measures tab can list all their values below the panels. Every
+            measure in the catalogue belongs to exactly one row.
+        audit_tiles: Tiles shown instead of panels. The web UI fills them from the AuditSummary, without Prometheus.
     """
 
     question: str
@@ -152,7 +152,7 @@ class Row:
 
 @dataclass(frozen=True, slots=True)
 class Board:
-    """A dashboard. ``uid`` is its stable name in links, and the name of its JSON file."""
+    """A dashboard. ``uid`` is the stable ID used in links and as the name of its JSON file."""
 
     uid: str
     title: str
@@ -160,10 +160,10 @@ class Board:
     rows: tuple[Row, ...]
 
 
-# In Panel.present, in place of a slug: the counts that only the desk has (services/web/desk/measures.js).
+# A pseudo-slug in Panel.present for counts that only the desk has (services/web/desk/measures.js).
 STATE = "state"
 
-# Why panels are empty.
+# Messages for empty panels.
 NOT_SERVED = "No metrics from this market"
 NO_PROCESS = "No metrics from any process"
 FEW_COURIERS = "Fewer than ten couriers"
@@ -171,14 +171,14 @@ NOBODY_ONLINE = "No couriers online in this period"
 NO_JOB = "No jobs in this period"
 NO_RATING = "No ratings in this period"
 
-# The two times over which queries take sums: the chosen period for numbers, and a sliding window for lines.
+# The two aggregation ranges: the selected period for numbers, and a sliding window for time series.
 PERIOD = "$__range"
 WINDOW = "$window"
 
 
 @dataclass(frozen=True, slots=True)
 class _PanelBuilder:
-    """Declares panels of one kind."""
+    """A factory for one kind of panel."""
 
     kind: PanelKind
 
@@ -194,7 +194,7 @@ class _PanelBuilder:
         empty: str = NOT_SERVED,
         limit: Limit | None = None,
     ) -> Panel:
-        """Return a panel. A single series needs no legend, and the span follows from the queries by default."""
+        """Build a panel. A single query does not need a legend, and the span is inferred if omitted."""
         if isinstance(queries, str):
             queries = {"": queries}
         if isinstance(present, tuple):
@@ -224,7 +224,7 @@ stack = _PanelBuilder(PanelKind.STACK)
 
 
 def build_alerts_panel(title: str, markets: str) -> Panel:
-    """Return a list of the firing alerts whose market matches a regular expression, or that have no market."""
+    """Build a panel that lists firing alerts whose market matches the regex ``markets``, or that have no market."""
     query = f'ALERTS{{alertstate="firing", severity!="none", market=~"{markets}|"}}'
     text = "Each alert links to the runbook, which explains what it means and how to respond."
     return Panel(
@@ -239,7 +239,7 @@ def build_alerts_panel(title: str, markets: str) -> Panel:
 
 # --- Queries
 
-# The number of series that a panel shows of a label with many values.
+# How many series a panel shows for a high-cardinality label.
 TOP = 5
 
 
@@ -251,62 +251,62 @@ def select_series(metric: str, selector: str = "") -> str:
 
 
 def current(metric: str, selector: str = "", by: str = "") -> str:
-    """Return a query for a gauge, for each value of the labels ``by``. Its lines continue across a takeover."""
+    """Return a query for a gauge, grouped by the labels in ``by``. The series stay continuous across a failover."""
     return f"max by ({by}) ({select_series(metric, selector)})"
 
 
 def total(metric: str, selector: str = "") -> str:
-    """Return a query for the sum of a gauge's series. During a takeover, it counts only one of the two processes."""
+    """Return a query for the sum of a gauge's series, without double-counting the two processes during a failover."""
     return f"max(sum by (instance) ({select_series(metric, selector)}))"
 
 
 def growth(metric: str, window: str, selector: str = "", by: str = "") -> str:
-    """Return a query for the growth of a total that follows from the log, for each value of the labels ``by``.
+    """Return a query for the increase in a total derived from the event log, grouped by the labels in ``by``.
 
-    Only divide one such query by another. Prometheus extends each to the edges of the window, by the same factor.
-    The rule ``gig:totals`` must list the metric; rules/recording.yml explains why.
+    Use these queries only in ratios: Prometheus extrapolates each to the window's edges, and the factor cancels out.
+    The ``gig:totals`` recording rule must list the metric; rules/recording.yml explains why.
     """
     selectors = f'metric="{metric}", {selector}' if selector else f'metric="{metric}"'
     return f"sum by ({by}) (delta({select_series('gig:totals', selectors)}[{window}]))"
 
 
 def share(metric: str, window: str, part: str, whole: str = "", by: str = "") -> str:
-    """Return a query for the growth of the series that match ``part``, as a share of those that match ``whole``."""
+    """Return a query for the increase in the series matching ``part``, as a share of those matching ``whole``."""
     return f"{growth(metric, window, part, by)} / {growth(metric, window, whole, by)}"
 
 
 def mean(histogram: str, window: str, by: str = "") -> str:
-    """Return a query for the mean of the values that a histogram of the catalogue has counted."""
+    """Return a query for the mean observation of a histogram in the measure catalogue."""
     return f"{growth(f'{histogram}_sum', window, by=by)} / {growth(f'{histogram}_count', window, by=by)}"
 
 
 def share_within(histogram: str, edge: int) -> str:
-    """Return a query for the share of the period's values up to the edge of a bucket, written as 600 or 600.0."""
+    """Return a query for the share of the period's observations up to a bucket boundary (``le`` 600 or 600.0)."""
     return share(f"{histogram}_bucket", PERIOD, f'le=~"{edge}([.]0)?"', 'le="+Inf"')
 
 
 def per_hour(metric: str, selector: str = "", by: str = "") -> str:
-    """Return a query for the growth of a total in an hour of the market's clock.
+    """Return a query for a total's increase per hour of market time.
 
-    It divides by the growth of the log's age, which is the market time that Prometheus has observed. So the rate is
-    also right if Prometheus has just started, or if the clock of a demonstration runs fast.
+    The divisor is the increase in the log's age, which is the market time that Prometheus has observed. The rate is
+    therefore correct even if Prometheus has just started, or if a demo's clock is running fast.
     """
     return f"3600 * {growth(metric, WINDOW, selector, by)} / scalar({growth('gig_log_age_seconds', WINDOW)})"
 
 
 def per_second(metric: str, selector: str = "", by: str = "") -> str:
-    """Return a query for the rate of a counter that begins at 0 in each process."""
+    """Return a query for the per-second rate of a counter that starts at 0 in each process."""
     return f"sum by ({by}) (rate({select_series(metric, selector)}[{WINDOW}]))"
 
 
 def quantile(rank: float, metric: str, by: str = "") -> str:
-    """Return a query for a quantile of a latency of the server. It is an estimate from the buckets."""
+    """Return a query for a server latency quantile, estimated from histogram buckets."""
     labels = f"{by}, le" if by else "le"
     return f"histogram_quantile({rank}, {per_second(f'{metric}_bucket', by=labels)})"
 
 
 def to_major_units(minor_units: str, window: str = "5m") -> str:
-    """Convert a query from minor units to units of the market's currency, and give it the label ``currency``."""
+    """Convert a query from minor to major units of the market's currency, and add a ``currency`` label."""
     factor = f"max by (currency) (last_over_time({select_series('gig_currency_minor_units')}[{window}]))"
     return f"round({minor_units}) / on () group_left (currency) {factor}"
 
@@ -321,20 +321,20 @@ def select_top_series(metric: str) -> str:
 
 # --- Events that every dashboard marks on its time axis
 
-# Seconds between two values of the queries.
+# The step for annotation queries, in seconds.
 STEP_S = 60
-# How far each value looks back. It exceeds STEP_S, so that no change falls between two windows. Grafana merges the
-# adjacent marks that result.
+# The look-back window for each step. It exceeds STEP_S so that no change falls between two windows. Grafana merges the
+# resulting adjacent annotations.
 LOOK_BACK_S = 120
 
 
 @dataclass(frozen=True, slots=True)
 class MarkedEvent:
-    """An event that dashboards mark on their time axis.
+    """An event that dashboards show as an annotation on their time axis.
 
     Attributes:
-        expr: A query that has a value when the event has happened within LOOK_BACK_S.
-        title: A template with labels.
+        expr: A query that returns a value if the event occurred within the last LOOK_BACK_S.
+        title: The title template, which can reference labels.
     """
 
     name: str

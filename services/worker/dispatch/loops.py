@@ -19,17 +19,16 @@ from services.worker.dispatch.ticks import Ticks
 
 log = logging.getLogger(__name__)
 
-# The minimum time between two ticks, in wall seconds. A tick reads positions and does the work that is due.
+# The minimum interval between ticks, in wall seconds. A tick ingests positions and runs any work that is due.
 TICK_S = 0.05
-# The longest wait in wall seconds before the loop checks again whether a round is due. A new policy may have a shorter
-# batch window.
+# The maximum interval between checks for a due round, in wall seconds, since a new policy may shorten the batch window.
 CHECK_EVERY_S = 0.25
-# The wall seconds between two passes over the jobs that clients watch. A changed ETA can arrive this late.
+# The interval between updates to watched jobs, in wall seconds. An ETA change can be delayed by up to this long.
 WATCH_S = 2.0
 
 
 class Dispatch:
-    """Runs the loops from ``start`` to ``drain``."""
+    """Runs the background loops between ``start`` and ``drain``."""
 
     def __init__(self, parts: DispatchParts, solver: SolverProcesses, metrics: ServiceMetrics) -> None:
         self._runtime = parts.runtime
@@ -52,7 +51,7 @@ class Dispatch:
         return self._rounds.failed
 
     async def warm_up(self) -> None:
-        """Start the solver processes, so that ``start`` does not wait for them."""
+        """Start the solver processes in advance, so that ``start`` does not have to wait for them."""
         await asyncio.gather(*map(asyncio.wrap_future, self._solver.warm_up()))
 
     async def start(self) -> None:
@@ -65,14 +64,14 @@ class Dispatch:
         ]
 
     async def drain(self) -> None:
-        """Finish the current round and start no other."""
+        """Stop the loops, letting the current round finish first."""
         self._draining.set()
         self._activity.note_events()
         self._activity.note_watch()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
     async def _run_rounds(self) -> None:
-        """Run a round in each batch window, until the drain."""
+        """Run one round per batch window until ``drain`` is called."""
         failures = self._failures
         back_off = BackOff(MAX_LOOP_BACK_OFF_S)
         while not self._draining.is_set():
@@ -83,7 +82,7 @@ class Dispatch:
             if not self._runtime.accepting or not self._memory().scheduler.round_is_due(self._clock.now()):
                 continue
 
-            # Events from here on need another round.
+            # Any event after this point requires another round.
             self._activity.rounds.clear()
             self._memory().scheduler.begin_round(self._clock.now())
             if back_off.left_s(failures.wall_s()):
@@ -94,14 +93,14 @@ class Dispatch:
                 await self._rounds.run_round()
             except DispatchError as error:
                 log.warning("a round was abandoned: %s", error.reason)
-            except Exception as error:  # a failed round must not end the loop
+            except Exception as error:  # a failed round must not stop the loop
                 failures.report(Loop.ROUND, error, "running a round")
                 back_off.begin(failures.wall_s())
 
             await self._sleep_without_jobs()
 
     async def _sleep_without_jobs(self) -> None:
-        """Wait for an event if no round can decide anything, and skip the windows that end meanwhile."""
+        """Sleep until the next event if there is nothing to match, skipping the batch windows that pass meanwhile."""
         if self._memory().scheduler.has_matches_to_make() or self._quarantine.incidents:
             return
         if not self._activity.rounds.is_set():
@@ -109,14 +108,14 @@ class Dispatch:
             self._memory().scheduler.skip_windows(self._clock.now())
 
     async def _pause(self, seconds: float) -> bool:
-        """Wait for some wall seconds or until the drain. Return whether the loops must end."""
+        """Sleep for ``seconds`` of wall time, waking early on ``drain``. Return whether the loops must stop."""
         return await wait_for(self._draining, max(seconds, 0.001))
 
     async def _run_ticks(self) -> None:
-        """Run a tick whenever something has changed or work is due, until the drain."""
+        """Run a tick whenever something has changed or work is due, until ``drain`` is called."""
         wake_up = self._activity.ticks
         while not self._draining.is_set():
-            # Collect what happens at the same time, and process it together.
+            # Wait briefly, so that changes arriving close together are handled in one tick.
             if await self._pause(TICK_S):
                 return
 
@@ -128,7 +127,7 @@ class Dispatch:
                 await wait_for(wake_up, idle_s)
 
     async def _run_watches(self) -> None:
-        """Send the positions and ETAs of couriers to the clients who watch their jobs."""
+        """Send courier positions and ETAs to the clients who are watching their jobs."""
         watches = self._watches
         wake_up = self._activity.watches
         while not self._draining.is_set():
@@ -141,5 +140,5 @@ class Dispatch:
             if self._runtime.accepting:
                 try:
                     await watches.update_couriers()
-                except Exception as error:  # a failed update must not end the loop
+                except Exception as error:  # a failed update must not stop the loop
                     self._failures.report(Loop.WATCHES, error, "updating watched jobs")

@@ -20,9 +20,9 @@ class LastRound:
 
     Attributes:
         stranded: The number of jobs without an eligible courier.
-        unreachable: Since when each of these jobs has had none.
-        stages_s: The wall seconds of each stage of the solver.
-        time_us: The market time of the round, or of the market's last load if no round has run since.
+        unreachable: Tracks how long each of those jobs has been without one.
+        stages_s: The duration of each solver stage, in wall seconds.
+        time_us: The market time of the round, or of the last reload if no round has run since.
     """
 
     def __init__(self) -> None:
@@ -32,7 +32,7 @@ class LastRound:
         self.time_us = 0
 
     def record(self, without_courier: Sequence[str], now_us: int) -> None:
-        """Record the outcome of a round. ``without_courier``: ids of all jobs that no eligible courier could reach."""
+        """Record a round's outcome. ``without_courier`` lists the IDs of jobs that no eligible courier could reach."""
         self.stranded = len(without_courier)
         self.time_us = now_us
         self.unreachable.after_round(without_courier, now_us)
@@ -40,7 +40,7 @@ class LastRound:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DispatchParts:
-    """The dependencies of the loops. ``memory`` returns the market that is in memory now, with its scheduler."""
+    """The dependencies of the loops. ``memory`` returns the current in-memory market and its scheduler."""
 
     runtime: MarketRuntime
     memory: Callable[[], Memory]

@@ -21,22 +21,22 @@ T = TypeVar("T", bound=Hashable)
 # --- Search
 
 
-# The largest number of pairs to try until one works.
+# The maximum number of attempts to find a working pair.
 MAX_PAIR_ATTEMPTS = 32
 
 
 class Search(Generic[T]):
-    """A search for the items that make a computation fail. The event loop serves calls between two attempts.
+    """A search for the items that make a computation fail. It yields to the event loop between attempts.
 
     Args:
         attempt: Runs the computation with only the given items, and raises if it fails.
-        suspects: Items that failed before. They are attempted last.
-        limit_s: Wall seconds until the search ends.
+        suspects: Items that have failed before, which are tried last.
+        limit_s: The time limit, in wall seconds.
 
     Attributes:
-        working: The items that are kept, because they work together.
-        failed: The error of each item that fails together with the working items.
-        undecided: The items that the search did not reach in time.
+        working: The items that are known to work together.
+        failed: The error for each item that fails in combination with the working items.
+        undecided: The items that were not checked within the time limit.
     """
 
     def __init__(
@@ -51,31 +51,31 @@ class Search(Generic[T]):
         self.undecided: list[T] = []
 
     async def run(self, items: Sequence[T]) -> None:
-        """Search by halving: attempt each group together with everything that is kept so far.
+        """Bisect the items, trying each group together with all the items known to work so far.
 
-        A combination of items that fails is resolved by leaving out its last item. The search takes O(f log n) attempts
-        for f failing items among n.
+        If a combination of items fails, its last item is excluded. The search takes O(f log n) attempts for n items, of
+        which f fail.
         """
         await self._halve([item for item in items if item not in self._suspects])
         await self._halve([item for item in items if item in self._suspects])
 
     async def run_on_pairs(self, left: Sequence[T], right: Sequence[T]) -> None:
-        """Search among two kinds of items that the computation needs together, such as jobs and couriers.
+        """Search two kinds of items that the computation needs together, such as jobs and couriers.
 
-        An item may fail only in combination with items of the other kind. The search therefore begins with a pair that
-        works, and attempts all other items together with it.
+        An item may fail only in combination with items of the other kind, so the search first finds a working pair
+        and then tries all other items together with that pair.
         """
         pair = await self._find_working_pair(left, right)
         self.working += pair
 
-        # Without such a pair, the larger side comes first: fewer items are left out.
+        # If there is no working pair, trying the larger side first excludes fewer items.
         items = [*left, *right] if len(left) >= len(right) else [*right, *left]
         await self.run([item for item in items if item not in pair])
         if not pair or len(self.failed) <= 1:
             return
 
-        # An item of the pair may be the cause of all failures. Leave it out instead, unless no other item of its kind
-        # works.
+        # One item in the pair may have caused all the failures. If so, exclude that item instead, unless it is the only
+        # working item of its kind.
         for item, side in zip(pair, (left, right), strict=True):
             trial = [other for other in self.working if other != item] + list(self.failed)
             has_substitute = len(set(side) & set(self.working)) > 1
@@ -85,7 +85,7 @@ class Search(Generic[T]):
                 return
 
     async def _find_working_pair(self, left: Sequence[T], right: Sequence[T]) -> list[T]:
-        """Return one item of each kind that work together, or an empty list."""
+        """Return a working pair with one item of each kind, or an empty list if none is found."""
         left = [item for item in left if item not in self._suspects]
         right = [item for item in right if item not in self._suspects]
         # Order the pairs so that consecutive attempts use different items.
@@ -101,7 +101,7 @@ class Search(Generic[T]):
         return []
 
     async def _halve(self, group: list[T], error: Exception | None = None) -> None:
-        """Keep the items of a group that work. ``error``: the known error of the kept items with the whole group."""
+        """Bisect a group to find its working items. ``error`` is given if the whole group is already known to fail."""
         if not group:
             return
 
@@ -122,7 +122,7 @@ class Search(Generic[T]):
         count_before = len(self.working)
         await self._halve(group[:middle])
 
-        # If the whole left half works, the right half is exactly what has just failed.
+        # If the whole left half works, adding the right half would just repeat the attempt that failed.
         left_works = len(self.working) == count_before + middle
         await self._halve(group[middle:], error if left_works else None)
 
@@ -130,7 +130,7 @@ class Search(Generic[T]):
         await asyncio.sleep(0)
         try:
             await self._attempt(items)
-        except Exception as error:  # a damaged item can raise any exception
+        except Exception as error:  # a corrupt item can raise any exception
             return error
         return None
 
@@ -148,8 +148,8 @@ class Incident:
     Attributes:
         item: One job, courier or deadline.
         since_us: The market time of the first failure.
-        cause: The last error, for operators.
-        in_offer: Whether the item failed in an offer. Only another offer then proves that the item works.
+        cause: A description of the latest error, for operators.
+        in_offer: Whether the item failed while an offer was being made. If so, only a successful offer clears it.
     """
 
     item: QuarantinedItems
@@ -161,7 +161,7 @@ class Incident:
     in_offer: bool = False
 
     def describe(self, market: Market) -> tuple[str, str]:
-        """Return the id of the quarantined item, and a message for operators with the problem and advice."""
+        """Return the quarantined item's ID and a message for operators that explains the problem and what to do."""
         if self.item.jobs:
             (item_id,) = self.item.jobs
             problem = f"The job {item_id} is left out of batch rounds"
@@ -192,7 +192,7 @@ class Quarantine:
         self.incidents: dict[QuarantinedItems, Incident] = {}
 
     def add(self, items: QuarantinedItems, error: BaseException, stage: str, *, in_offer: bool = False) -> None:
-        """Quarantine items, for longer after each failure. ``stage`` names the work that failed, for reports."""
+        """Quarantine items, with a backoff that grows after each failure. ``stage`` describes the work that failed."""
         for item in items.split():
             error_incident_id = self._failures.report(self._loop, error, stage)
             if item not in self.incidents:
@@ -207,11 +207,11 @@ class Quarantine:
             incident.attempts += 1
             incident.back_off.begin(self._failures.wall_s())
             if item.couriers and items.jobs:
-                # The jobs of an offer are the likelier cause. Release the courier first, to be matched with other jobs.
+                # An offer's jobs are the more likely cause, so release the courier earlier to match with other jobs.
                 incident.back_off.until_s -= incident.back_off.pause_s / 2
 
     def add_from_search(self, search: Search[QuarantinedItems], stage: str) -> QuarantinedItems:
-        """Quarantine the items that failed in a search. Return them and the items that were not checked in time."""
+        """Quarantine the items that failed in a search, and return them along with any not checked in time."""
         for item, error in search.failed.items():
             self.add(item, error, stage)
         for item in self.incidents.keys() & search.undecided:
@@ -222,7 +222,7 @@ class Quarantine:
         return NO_QUARANTINE.union(*search.failed, *search.undecided)
 
     def get_paused_items(self) -> QuarantinedItems:
-        """Return the items whose pause is not over."""
+        """Return the items whose backoff has not expired yet."""
         now_s = self._failures.wall_s()
         return NO_QUARANTINE.union(
             *(item for item, incident in self.incidents.items() if incident.back_off.left_s(now_s))
@@ -232,9 +232,9 @@ class Quarantine:
         """Release the items that took part in a successful computation.
 
         Args:
-            left_out: The items that did not take part. They stay in quarantine.
-            offered: The items of the offers that were made. An item that failed in an offer stays until it is among
-                these, or has not failed for a long time.
+            left_out: The items that were excluded from the computation, which stay in quarantine.
+            offered: The items in the offers that were made. An item that failed in an offer is released only if it is
+                among these, or has not failed for a long time.
         """
         now_s = self._failures.wall_s()
         for item, incident in list(self.incidents.items()):
@@ -247,5 +247,5 @@ class Quarantine:
                 del self.incidents[item]
 
     def keep_only(self, present: QuarantinedItems) -> None:
-        """Remove the items that the market no longer has."""
+        """Discard the incidents for items that are no longer in the market."""
         self.incidents = {item: incident for item, incident in self.incidents.items() if not item.without(present)}

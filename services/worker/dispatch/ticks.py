@@ -26,7 +26,7 @@ from services.worker.dispatch.quarantine import Search
 
 log = logging.getLogger(__name__)
 
-# Time limit of a search for failing deadlines, in wall seconds. The rest of the tick waits for the search.
+# The time limit for finding the deadlines that fail, in wall seconds. The rest of the tick waits for this search.
 SEARCH_LIMIT_S = 1.0
 
 STALE_POSITION = courier_pb.Notice(
@@ -39,7 +39,7 @@ BY_COURIER = frozenset({Loop.CONTACT, Loop.SILENCE, Loop.CLOCKS})
 
 
 class Ticks:
-    """Runs a tick, which does all work that is due."""
+    """Runs scheduler ticks, each of which performs all the work that is due."""
 
     def __init__(self, parts: DispatchParts) -> None:
         self._runtime = parts.runtime
@@ -50,11 +50,11 @@ class Ticks:
 
         self._back_offs = defaultdict(BackOff, {Loop.DUE: BackOff(MAX_LOOP_BACK_OFF_S)})
         self._check_stale_us = 0
-        # Numbers of the couriers whose positions were too old at the last check.
+        # The numbers of the couriers whose positions were stale at the last check.
         self._stale: frozenset[int] = frozenset()
 
     async def run_tick(self, now: int) -> None:
-        """Do all work that is due at ``now`` (market time, microseconds). Raises nothing."""
+        """Run all work that is due at ``now`` (market time in microseconds). Errors are reported, not raised."""
         with self._report_errors(Loop.LOCATIONS):
             self._runtime.positions.intake.drain()
 
@@ -86,7 +86,7 @@ class Ticks:
                 self._runtime.market.count_time_away(now)
 
     def idle_s(self) -> float:
-        """Return the wall seconds until the next tick has work, if nothing happens before. It may be negative."""
+        """Return the wall seconds until more work is due, assuming no new activity. The result may be negative."""
         if not self._runtime.accepting or self._runtime.positions.intake.is_waiting or self._quarantine.incidents:
             return 0.0
 
@@ -99,11 +99,11 @@ class Ticks:
 
     @contextmanager
     def _report_errors(self, loop: Loop) -> Iterator[None]:
-        """Report an error of the block instead of raising it, and pause the loop."""
+        """Report any error in the block instead of raising it. Unexpected errors make the loop back off."""
         failures = self._failures
         try:
             yield
-        except NotApplied:  # reported already
+        except NotApplied:  # already reported
             self._back_offs[loop].begin(failures.wall_s())
         except DispatchError as error:
             log.warning("%s was abandoned: %s", loop.value, error.reason)
@@ -126,7 +126,7 @@ class Ticks:
                 self._runtime.apply_and_append(events, loop)
 
     def _notify_stale(self, now: int) -> None:
-        """Notify each courier with an open stream when the last position becomes too old for matching."""
+        """Notify each courier whose last position has just become too old for matching."""
         stale = self._runtime.positions.find_old_positions(now)
         for number in stale - self._stale:
             courier_id = queries.courier_id(self._runtime.market, number)
@@ -137,9 +137,9 @@ class Ticks:
     # --- deadlines
 
     async def _meet_deadlines(self, now: int, may_wait: bool) -> None:
-        """Decide the deadlines that are due, and quarantine those that fail.
+        """Process the deadlines that are due, and quarantine any that fail.
 
-        With ``may_wait``, raise RoutesMissing if the next job of a series needs the router first.
+        If ``may_wait`` is true, raise RoutesMissing when a series' next job needs routes that are not fetched yet.
         """
         quarantine = self._quarantine
         now = max(now, self._runtime.market.time_us)
@@ -153,7 +153,7 @@ class Ticks:
             events = self._runtime.routes.decide(partial(self._decide_due, now, left_out), may_wait)
         except DispatchError:
             raise
-        except Exception:  # a damaged record can raise any exception
+        except Exception:  # a corrupt record can raise any exception
             left_out = left_out.union(await self._find_failing_deadlines(now, left_out))
             events = self._decide_due(now, left_out)
         if not self._runtime.accepting:
@@ -172,9 +172,9 @@ class Ticks:
             quarantine.release(left_out)
 
     async def _find_failing_deadlines(self, now: int, left_out: QuarantinedItems) -> QuarantinedItems:
-        """Quarantine and return the deadlines that fail. Raise the error if no deadline is its cause."""
+        """Quarantine and return the deadlines that fail. Raise the error if it is not caused by a deadline."""
         due = self._get_due_deadlines(now)
-        self._decide_due(now, due)  # raises if the decision fails even with all deadlines left out
+        self._decide_due(now, due)  # raises if the decision fails even with all deadlines excluded
 
         async def attempt(items: Sequence[QuarantinedItems]) -> None:
             self._decide_due(now, due.without(NO_QUARANTINE.union(*items)))

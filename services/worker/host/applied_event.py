@@ -18,15 +18,15 @@ from gig.v1 import job_pb2 as job_pb
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppliedEvent:
-    """An event, with the records as they were right after it.
+    """An event, together with the affected records as they were immediately after it was applied.
 
     Attributes:
         event: The event.
-        kind: The name of its body.
-        jobs: The jobs that the event is about.
-        courier: The courier whose plan it changed.
-        phases: (courier id, phase from now on) of each courier whose phase it may have changed. The phase is 0 for
-            offline or on a break, otherwise the number in ``PHASE_BY_STATE`` plus 1.
+        kind: The name of the field that is set in the event's ``body``.
+        jobs: The jobs that the event concerns.
+        courier: The courier whose plan the event changed, if any.
+        phases: A (courier ID, new phase) pair for each courier whose phase may have changed. The phase is 0 if the
+            courier is offline or on a break, and otherwise the value in ``PHASE_BY_STATE`` plus 1.
         time_zone: The market's time zone.
     """
 
@@ -39,12 +39,12 @@ class AppliedEvent:
 
 
 def capture_event(market: Market, event: events_pb.Event) -> AppliedEvent:
-    """Return the event with copies of its records. Call it right after the market has applied the event."""
+    """Return the event with copies of the affected records. Call this immediately after the event is applied."""
     kind = event.WhichOneof("body") or ""
     market_jobs = queries.jobs(market)
     jobs = tuple(copy_message(market_jobs[job_id]) for job_id in get_event_job_ids(event) if job_id in market_jobs)
     past_job = get_changed_past_job(event)
-    if past_job is not None and not jobs:  # the market no longer has the job in memory
+    if past_job is not None and not jobs:  # the job has been evicted from memory
         jobs = (past_job,)
 
     courier_ids = get_event_courier_ids(event, jobs)
@@ -71,7 +71,7 @@ _PLAN_EVENTS = require_exhaustive(
 
 
 def get_phases(market: Market, courier_ids: Sequence[str]) -> tuple[tuple[str, int], ...]:
-    """Return the present phase of each courier, as in ``AppliedEvent.phases``."""
+    """Return each courier's current phase, in the format of ``AppliedEvent.phases``."""
     phases = []
     for courier_id in courier_ids:
         courier = queries.couriers(market).get(courier_id)

@@ -21,7 +21,7 @@ from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.pushes import get_push_host
 from services.worker.host.sign_outs import wall_us
 
-# Wall seconds after a sign-in during which a person may ask for erasure.
+# How long after signing in a person may request erasure, in wall seconds.
 RECENT_SIGN_IN_S = 600
 
 
@@ -37,7 +37,7 @@ def check_recent_sign_in(caller: Caller) -> None:
 
 
 def list_devices(runtime: MarketRuntime, person_id: str) -> list[access_pb.Device]:
-    """Return a person's invitations and invited devices, and then the devices that have lately called with a JWT."""
+    """Return a person's invitations and invited devices, followed by the devices that have recently used a JWT."""
     devices = {
         device.device_id: copy_message(device) for device in queries.devices(runtime.market, person_id, wall_us())
     }
@@ -72,10 +72,10 @@ async def sign_out(
     operator_id: str = "",
     request_key: commands.RequestKey | None = None,
 ) -> list[access_pb.Device]:
-    """Sign out a device, or without ``device_id`` a person. Return the known devices that have ended."""
+    """Sign out one device, or all of a person's devices if ``device_id`` is empty. Return the devices signed out."""
     devices_before = list_devices(runtime, person_id)
     now_us = wall_us()
-    # The sign-in times that are ahead of this process's clock, by device.
+    # Sign-in times that are ahead of this process's clock, keyed by device ID.
     future_sign_ins = {}
     for device in devices_before:
         sign_in_us = timestamp_us(device.sign_in_time)
@@ -101,7 +101,7 @@ async def sign_out(
 
 
 async def respond(runtime: MarketRuntime, request: bus_pb.SessionRequest, caller: Caller) -> bus_pb.SessionResponse:
-    """Respond to an edge. Raises Unauthenticated for a token or caller that the market refuses."""
+    """Handle a session request from an edge. Raise Unauthenticated if the market rejects the token or the caller."""
     if request.check_key:
         return bus_pb.SessionResponse(check_key=runtime.derive_key(CHECK_KEY))
     if request.identify:
@@ -116,7 +116,7 @@ async def respond(runtime: MarketRuntime, request: bus_pb.SessionRequest, caller
 
 
 async def _renew(runtime: MarketRuntime, token: str, attempt: str) -> bus_pb.SessionResponse:
-    """Replace a token. It always has the same successor, so two tabs and a repeated request get the same one."""
+    """Rotate a token. The successor is deterministic, so concurrent tabs and retries receive the same new token."""
     device_id = parse_device_id(token)
     keys = await runtime.read(lambda market: (market.derive_key("next", token, attempt), market.derive_key(CHECK_KEY)))
     successor = device_tokens.make(TOKEN, device_id, *keys)
@@ -134,7 +134,7 @@ async def _renew(runtime: MarketRuntime, token: str, attempt: str) -> bus_pb.Ses
 
     if session.expires_s * SECOND > wall_us():
         return session
-    # After a lost response, the device may come back when the successor has expired too.
+    # If the response was lost, the device may not retry until the successor has expired too.
     return await _renew(runtime, successor, "")
 
 

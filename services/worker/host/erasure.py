@@ -17,19 +17,19 @@ from services.worker.host.readiness import Readiness
 
 
 def new_pseudonym() -> str:
-    """Return a random id for a person who is being erased. It matches PSEUDONYM."""
+    """Return a random ID, matching PSEUDONYM, for a person who is being erased."""
     return f"erased-{secrets.token_hex(8)}"
 
 
 class ErasureGuard:
-    """Holds back commands during an erasure.
+    """Rejects or delays commands during an erasure.
 
     Args:
-        memory: Returns the market that is in memory now.
+        memory: Returns the current in-memory market.
         readiness: Pauses and resumes the market.
 
     Attributes:
-        people: The ids of the people who are being erased.
+        people: The IDs of the people who are being erased.
     """
 
     def __init__(self, memory: Callable[[], Memory], readiness: Readiness) -> None:
@@ -39,7 +39,7 @@ class ErasureGuard:
 
     @contextmanager
     def refusing(self, person_id: str) -> Iterator[None]:
-        """Refuse the person's commands during the block."""
+        """Reject the person's commands for the duration of the block."""
         self.people.add(person_id)
         try:
             yield
@@ -49,7 +49,7 @@ class ErasureGuard:
     def check(self, command: commands.Command) -> None:
         """Raise WrongState if the command's author is being erased, or if its author or addressee is a pseudonym.
 
-        The market itself accepts pseudonyms, because replays of a log repeat what erased people did.
+        The market itself accepts pseudonyms, because replaying a log repeats the actions of erased people.
         """
         actor = command.author
         request = command.request
@@ -59,18 +59,18 @@ class ErasureGuard:
                 raise WrongState("PERSON_ERASED", text, person_id=name)
 
         if isinstance(request, commands.InvitePerson | commands.SignOut) and request.person_id in self.people:
-            actor = request.person_id  # the event would name them
+            actor = request.person_id  # the event would contain their ID
         if actor in self.people and not isinstance(request, commands.ErasePerson):
             text = "this person is being erased: commands are refused until the erasure ends"
             raise WrongState("BEING_ERASED", text)
 
     @asynccontextmanager
     async def pause(self) -> AsyncIterator[None]:
-        """Make commands wait during the block, which begins once all earlier events are durable.
+        """Pause commands for the duration of the block, which starts once all earlier events are durable.
 
-        Commands, rounds and time-outs are delayed, not refused. After a DispatchError in the block,
-        nothing has changed. After any other error, the database may have committed the transaction or not, so the
-        market loads its log again.
+        Commands, rounds and timeouts are delayed rather than rejected. A DispatchError in the block means that nothing
+        has changed. After any other error it is unknown whether the transaction was committed, so the market reloads
+        from its log.
         """
         self._readiness.check()
         memory = self._memory()
@@ -92,12 +92,12 @@ class ErasureGuard:
 
 
 def _get_addressee(command: commands.Command) -> str:
-    """Return the courier or the account that a command is for, or an empty string."""
+    """Return the ID of the courier or account that a command targets, or an empty string."""
     request = command.request
     if isinstance(request, InterveneRequest):
         if PSEUDONYM.fullmatch(command.item_id):
             return command.item_id
         return request.assignment.courier_id
     if isinstance(request, SetBlockRequest) and not request.blocked:
-        return ""  # a block outlives an erasure, so an operator can lift it
+        return ""  # a block survives erasure, so an operator must still be able to lift it
     return getattr(request, "subject_id", "") or getattr(request, "courier_id", "")

@@ -11,14 +11,14 @@ from dispatcher.core.commands import RequestKey
 from dispatcher.core.messages import copy_message
 from services.calls.call import Call
 
-# Messages that may hold a reading of the device's clock, which differs each time the app sends the request.
+# Fields that may contain the device's clock time, which changes each time the app resends the request.
 _WITH_CLOCK = ("online", "go_online")
 
 
 def build_request_key(call: Call[Any]) -> RequestKey:
-    """Return the key of a call: its caller, its method and its ``request_id``, with a digest of its content.
+    """Build an RPC's idempotency key from its caller, method and ``request_id``, plus a digest of the request.
 
-    The call keeps its first digest. Call this function before you change the request.
+    The digest is cached on the call, so call this function before modifying the request.
     """
     if call.digest is None:
         call.digest = compute_digest(call.request)
@@ -26,7 +26,7 @@ def build_request_key(call: Call[Any]) -> RequestKey:
 
 
 def build_stream_request_key(call: Call[Any], session_id: str, number: int, message: Message) -> RequestKey:
-    """Return the key of a message on a courier's stream: its session and its number."""
+    """Build the idempotency key for a message on a courier's stream from its session ID and message number."""
     return _build_key(call, ("stream", session_id, str(number)), compute_digest(message))
 
 
@@ -35,9 +35,9 @@ def _build_key(call: Call[Any], name: tuple[str, ...], content_digest: int) -> R
 
 
 def compute_digest(content: Message) -> int:
-    """Return a 64-bit hash of a request in protobuf's usual encoding, without the reading of the device's clock.
+    """Return a 64-bit hash of a request's deterministic protobuf encoding, ignoring the device's clock time.
 
-    Equal requests have equal hashes, however an app encodes them. The contract has no map fields.
+    Equal requests have equal hashes however the app encoded them, because the schema has no map fields.
     """
     for name in _WITH_CLOCK:
         if name in content.DESCRIPTOR.fields_by_name and content.HasField(name):

@@ -20,7 +20,7 @@ from services.worker.host.memory import Memory
 
 
 class Column(IntEnum):
-    """The columns, all int64. Times are market times in microseconds. People are hashes of their ids."""
+    """The column indices. Values are int64: times are market time in microseconds, and person IDs are hashed."""
 
     STATE = 0
     # The time by which the job must make progress.
@@ -28,9 +28,9 @@ class Column(IntEnum):
     # A tie-breaker for jobs with the same due time.
     TIE = 2
     PLACED_US = 3
-    # The promised arrival, or NEVER.
+    # The promised arrival time, or NEVER.
     PROMISE_US = 4
-    # The end, or NEVER.
+    # The time at which the job ended, or NEVER.
     END_US = 5
     LATITUDE_E7 = 6
     LONGITUDE_E7 = 7
@@ -39,7 +39,7 @@ class Column(IntEnum):
 
 
 def to_row(job: job_pb.Job, due_us: int = 0) -> tuple[int, ...]:
-    """Return the row of a job. A quote that was never accepted has NEVER as the time of its placement."""
+    """Convert a job to a row. The placement time is NEVER for a quote that was never accepted."""
     pickup = job.stops[FIRST].place.position
     return (
         job.state,
@@ -57,17 +57,17 @@ def to_row(job: job_pb.Job, due_us: int = 0) -> tuple[int, ...]:
 
 # The number of changed jobs to write before yielding to the event loop. Each takes about 10 µs.
 REFRESH_BATCH_SIZE = 200
-# The largest number of changed jobs to remember. With more, the next list reads all jobs again.
+# The maximum number of changed jobs to track. Beyond this, the next refresh rebuilds all rows.
 MAX_CHANGED_JOBS = 50_000
-# Quotes are not jobs yet, and ended jobs are read from the projections.
+# Quotes have not been placed yet, and finished jobs are read from the projections.
 NOT_LIVE = TERMINAL | {QUOTED}
 
 
 class LiveJobs:
-    """The jobs in progress as rows with the columns of ``Column``.
+    """A table of the active jobs, with one row per job and the columns in ``Column``.
 
-    The market only notes which jobs change. ``refresh`` writes their rows when somebody reads them.
-    ``memory``: returns the market in memory now.
+    Rows are updated lazily: the market only marks jobs as changed, and ``refresh`` rewrites their rows before a read.
+    ``memory`` returns the current in-memory market.
     """
 
     def __init__(self, memory: Callable[[], Memory]) -> None:
@@ -81,7 +81,7 @@ class LiveJobs:
         self._table: Ints = np.zeros((256, len(Column)), np.int64)
 
     def note(self, jobs: Iterable[job_pb.Job]) -> None:
-        """Note that jobs have changed."""
+        """Mark jobs as changed."""
         for job in jobs:
             self._changed[job.job_id] = None
         if len(self._changed) > MAX_CHANGED_JOBS:
@@ -89,7 +89,7 @@ class LiveJobs:
             self._generation = -1
 
     def refresh(self) -> bool:
-        """Write the rows of some jobs that have changed. Return whether all rows are up to date."""
+        """Rewrite the rows for one batch of changed jobs. Return whether all rows are now up to date."""
         memory = self._memory()
         jobs = queries.jobs(memory.market)
         if self._generation != memory.generation:
@@ -106,9 +106,9 @@ class LiveJobs:
         return not self._changed
 
     async def rows(self) -> Ints:
-        """Return the rows of all jobs in progress, once they are up to date. ``ids`` has their ids.
+        """Bring all rows up to date and return them. ``ids`` contains the corresponding job IDs.
 
-        The state of a free row is 0.
+        Unused rows have a state of 0.
         """
         while not self.refresh():
             await asyncio.sleep(0)
@@ -119,17 +119,17 @@ class LiveJobs:
         return self._table[: len(self.ids)]
 
     def find_late_pickups(self, now_us: int) -> Mapping[str, int]:
-        """Return since when each late pickup is known, by job. After a start, some can be missing for a moment."""
+        """Return when each late pickup was detected, by job ID. Some may be briefly missing after startup."""
         self.refresh()
         rows = np.flatnonzero(self.known_rows()[:, Column.STATE] == ASSIGNED)
         return self._late_pickups.find(self._memory().market, [self.ids[row] for row in rows.tolist()], now_us)
 
     def find_rows(self, job_ids: Iterable[str]) -> list[int]:
-        """Return the row indices of those jobs that are in progress."""
+        """Return the row indices of the given jobs, skipping any that are not active."""
         return [self._row_by_job[job_id] for job_id in job_ids if job_id in self._row_by_job]
 
     def without_live(self, job_ids: Iterable[str]) -> list[str]:
-        """Return the ids, excluding jobs that are known to be in progress."""
+        """Return ``job_ids`` without the jobs that are known to be active."""
         if self._generation != self._memory().generation:
             return list(job_ids)
         return [job_id for job_id in job_ids if job_id not in self._row_by_job or job_id in self._changed]

@@ -28,9 +28,9 @@ from services.worker.host.projector import Projector
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Memory:
-    """A market that was loaded from its log. The next load replaces all of it.
+    """The in-memory state of a market loaded from its log. A reload replaces all of it.
 
-    ``generation`` counts the loads: work that began in an earlier generation must not be applied to this one.
+    ``generation`` increases with each reload. Work started in an earlier generation must not be applied to this one.
     """
 
     generation: int
@@ -40,7 +40,7 @@ class Memory:
     live_positions: LivePositions
     writer: LogWriter
     projector: Projector
-    # The preview that couriers share, by serialised policy announcement.
+    # Policy previews shared by all couriers, keyed by the serialised policy announcement.
     previews: dict[bytes, asyncio.Task[PolicyPreview]]
 
     @property
@@ -50,7 +50,7 @@ class Memory:
 
 
 class Database:
-    """The lock, log and projections of one market. ``leases``: holds the locks of all markets of the process."""
+    """One market's lock, event log and projections. ``leases`` manages the locks for all markets in the process."""
 
     def __init__(self, pool: asyncpg.Pool, market_id: str, leases: Leases, known_end: KnownEnd) -> None:
         self.pool = pool
@@ -59,16 +59,16 @@ class Database:
         self.projections = Projections(self.store)
 
 
-# Wall seconds for which a reading is reused, because statistics over all couriers are expensive.
+# The minimum time to cache a reading, in wall seconds, because statistics over all couriers are expensive to compute.
 REUSE_S = 1.0
-# The largest share of the event loop's time for readings. A large market therefore reuses readings for longer.
+# The maximum share of event loop time to spend on readings. Large markets therefore cache readings for longer.
 MAX_LOOP_SHARE = 0.01
 # The number of couriers to read in one step. Each takes about 15 µs.
 SLICE_SIZE = 250
 
 
 class Readings:
-    """Reads the measures. ``memory``: returns the market that is in memory now."""
+    """Computes and caches readings of the measures. ``memory`` returns the current in-memory market."""
 
     def __init__(self, memory: Callable[[], Memory], clock: MarketClock, failures: Failures) -> None:
         self._memory = memory
@@ -79,7 +79,7 @@ class Readings:
         self._reuse_until_s = 0.0
 
     def latest(self) -> Reading:
-        """Return the result of the last ``refresh``, or read all couriers at once if the market was reloaded since."""
+        """Return the result of the last ``refresh``, or take a blocking reading if the market has since reloaded."""
         measures = self._memory().measures
         if self._latest is None or self._latest.measures is not measures:
             self._latest = Reading(measures)
@@ -104,7 +104,7 @@ class Readings:
         slices = []
         async for courier_ids in steps.slices(records.couriers, SLICE_SIZE):
             self._advance(courier_ids)
-            # The slices read so far are invalid after a reload, an erasure or the end of a week.
+            # A reload, an erasure or the start of a new week invalidates the slices read so far.
             is_replaced = self._memory().measures is not measures or records.week_start_us != week_start_us
             if is_replaced or not records.couriers.keys() >= set(courier_ids):
                 return await self._read(steps)
@@ -118,9 +118,9 @@ class Readings:
         idle = not memory.pending and memory.market.sequence == measures.sequence
         try:
             measures.advance_to(self._clock.now() if idle else measures.records.now_us, courier_ids)
-        except Exception as error:  # show the measures as they are, rather than none
+        except Exception as error:  # stale measures are better than none
             self._failures.report(Loop.MEASURES, error, "bringing the measures up to now")
 
     def forget(self) -> None:
-        """Drop the latest reading, because it may name a person who was erased."""
+        """Discard the cached reading, because it may refer to a person who has been erased."""
         self._latest = None

@@ -36,7 +36,7 @@ class OrderOutcomes:
         self._remember(client_id, "accepted")
 
     def count_clients(self) -> dict[str, int]:
-        """Count the remembered clients of the last hour by their latest result."""
+        """Count the tracked clients that were active in the last hour, grouped by their latest result."""
         since_us = self._now_us() - HOUR_US
         results = [result for time_us, result in self._latest.values() if time_us > since_us]
         return {result: results.count(result) for result in ("accepted", "rejected")}

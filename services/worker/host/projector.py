@@ -20,23 +20,23 @@ from services.worker.host.applied_event import AppliedEvent
 
 log = logging.getLogger(__name__)
 
-# Wall seconds for which events are collected before they are written together, unless a reader waits for them.
+# How long to collect events into a batch, in wall seconds. A waiting reader triggers the write immediately.
 COLLECT_S = 0.25
 RETRY_S = 1.0
-# The largest number of events in one transaction. Making their rows blocks the event loop.
+# The maximum number of events per transaction. Building their rows blocks the event loop.
 BATCH_SIZE = 1_000
-# SQLSTATE classes of errors that come from the database itself, transactions or locks, and not from the rows.
+# SQLSTATE classes for errors caused by the database server, transactions or locks, rather than by the rows.
 TEMPORARY_ERROR_CLASSES = SAFE_SQLSTATE_CLASSES | {"25", "40", "55"}
 
 
 def _is_cancelled() -> bool:
-    """Return whether the task is cancelled. On a dead connection the driver may raise its own error instead."""
+    """Return whether this task is being cancelled. The driver may mask this with its own error on a dead connection."""
     task = asyncio.current_task()
     return task is not None and task.cancelling() > 0
 
 
 async def _pause_after(error: Exception) -> None:
-    """Wait before the next attempt to reach the database."""
+    """Log a database error and wait before retrying."""
     if _is_cancelled():
         raise asyncio.CancelledError from error
     log.warning("the projections wait for the database: %s", redact_error(error))
@@ -44,7 +44,7 @@ async def _pause_after(error: Exception) -> None:
 
 
 def _is_caused_by_rows(error: Exception) -> bool:
-    """Return whether the rows caused the error. The same rows would then fail again, and others would not."""
+    """Return whether the error was caused by the rows themselves, in which case retrying them would fail again."""
     if isinstance(error, asyncpg.PostgresError) and error.sqlstate is not None:
         return str(error.sqlstate)[:2] not in TEMPORARY_ERROR_CLASSES
     return not isinstance(error, DATABASE_ERRORS)
@@ -55,8 +55,8 @@ class Backlog:
     """Events that the projector must replay from the log, because they are not in memory.
 
     Attributes:
-        last: The sequence of the last such event.
-        replay: ``replay(after, last)`` yields the events between two sequences.
+        last: The sequence number of the last event in the backlog.
+        replay: ``replay(after, last)`` yields the events after ``after``, up to and including ``last``.
     """
 
     last: int
@@ -64,16 +64,16 @@ class Backlog:
 
 
 class Projector:
-    """Writes the rows of published events.
+    """Writes published events to the projections.
 
-    If the database refuses the rows of an event, the projector reports that and writes the rows of the others. The
-    sequence in the database stays before the event, so that the next load of the market writes the rows from the log.
+    If the database rejects an event's rows, the projector reports the error and continues with the other events. The
+    stored sequence number does not advance to that event, so the next reload writes its rows again from the log.
 
     Args:
-        projections: The SQL projections of the market.
-        failures: Receives the errors of refused rows.
-        on_lost_rows: Called at the end of ``run`` if a failover has lost rows. The market must then load its log again.
-        backlog: The events before the added ones. ``run`` first writes those that the projections lack.
+        projections: The market's SQL projections.
+        failures: Receives the errors for rejected rows.
+        on_lost_rows: Called just before ``run`` returns if rows were lost in a failover. The market must then reload.
+        backlog: The events that precede those passed to ``add``. ``run`` first writes any that are not projected yet.
     """
 
     def __init__(
@@ -98,18 +98,18 @@ class Projector:
 
     @property
     def sequence(self) -> int:
-        """Return the last event that the projections show. Rows of refused events up to it are missing."""
+        """Return the sequence number of the last projected event. Rejected events up to that point have no rows."""
         return self._sequence
 
     def add(self, batch: Sequence[AppliedEvent]) -> None:
-        """Add events in the order of the log. Ignore events that are already in the projections."""
+        """Queue events, which must be in log order. Events that are already projected are ignored."""
         self._pending += [applied for applied in batch if applied.event.sequence > self._sequence]
         self._has_events.set()
 
     async def wait_until_written(self, sequence: int) -> None:
-        """Wait until the event is projected. Raises MarketUnavailable if the market is loaded again meanwhile.
+        """Wait until an event has been projected. Raise MarketUnavailable if the market reloads in the meantime.
 
-        This does not wait for events whose rows the database refused. Those rows are missing until the next load.
+        Events whose rows the database rejected count as projected. Their rows are missing until the next reload.
         """
         if self._sequence < sequence:
             self._has_readers.set()
@@ -119,13 +119,13 @@ class Projector:
             raise MarketUnavailable("RELOADING", "the market is being loaded: try again")
 
     async def close(self) -> None:
-        """End every wait with MarketUnavailable, because no more rows will be written."""
+        """Make all waiting readers fail with MarketUnavailable, because no more rows will be written."""
         self._closed = True
         async with self._advanced:
             self._advanced.notify_all()
 
     async def run(self) -> None:
-        """Write rows until cancelled. Raises DamagedLog if an event of the backlog cannot be replayed."""
+        """Write rows until cancelled. Raise DamagedLog if an event in the backlog cannot be replayed."""
         try:
             if self._backlog is not None:
                 await self._catch_up(self._backlog)
@@ -146,7 +146,7 @@ class Projector:
             self._on_lost_rows(error)
 
     async def _catch_up(self, backlog: Backlog) -> None:
-        """Write the rows of the backlog that the projections lack. If the log cannot be read, try again."""
+        """Project the backlog events that are still missing, retrying if the log cannot be read."""
         while self._sequence < backlog.last:
             log.info("the tables catch up from event %d to %d; calls that read them wait", self._sequence, backlog.last)
             batch = []
@@ -160,14 +160,14 @@ class Projector:
                 await _pause_after(error)
 
     async def _advance(self, batch: list[AppliedEvent]) -> None:
-        """Write the next events, and wake the readers that wait for them."""
+        """Write the next batch and wake the readers that are waiting for it."""
         await self._write(batch)
         self._sequence = batch[-1].event.sequence
         async with self._advanced:
             self._advanced.notify_all()
 
     async def _write(self, batch: list[AppliedEvent]) -> None:
-        """Write all events in one transaction. If it fails, halve the batch until only refused events are left out."""
+        """Write a batch in one transaction. If that fails, bisect the batch so that only bad events are skipped."""
         first = batch[0].event.sequence
         last = batch[-1].event.sequence
         while True:
@@ -186,13 +186,13 @@ class Projector:
                 self._first_refused = min(first, self._first_refused)
                 return
 
-            # The database refuses even an empty batch, so the event is not the cause.
+            # The database rejects even an empty batch, so the event is not the cause.
             await asyncio.sleep(RETRY_S)
 
     async def _try_to_write(self, batch: list[AppliedEvent], complete_until: int) -> Exception | None:
-        """Write rows, and the sequence up to which none are missing.
+        """Write a batch's rows, and store ``complete_until`` as the sequence number up to which no rows are missing.
 
-        Return None on success. Return the error if the database refuses the rows, or is too slow for so many.
+        Return None on success, or the error if the database rejects the rows or a multi-event batch times out.
         """
         while True:
             try:
@@ -202,7 +202,7 @@ class Projector:
                 await self._projections.write(rows, complete_until)
             except (TablesBehind, StaleWriter):
                 raise
-            except Exception as error:  # making the rows of a damaged event can raise any exception
+            except Exception as error:  # building the rows for a corrupt event can raise any exception
                 if _is_cancelled():
                     raise asyncio.CancelledError from error
                 if _is_caused_by_rows(error) or (isinstance(error, TimeoutError) and len(batch) > 1):

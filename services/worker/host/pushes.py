@@ -32,21 +32,21 @@ from services.worker.host.web_push import VAPID, seal_message
 
 log = logging.getLogger(__name__)
 
-# The maximum number of subscriptions of a courier.
+# The maximum number of subscriptions per courier.
 MAX_DEVICES = 3
-# The maximum number of messages in progress for a courier.
+# The maximum number of in-flight messages per courier.
 MAX_SENDING_PER_COURIER = 12
-# The maximum number of messages in progress for a market.
+# The maximum number of in-flight messages per market.
 MAX_SENDING = 500
-# Wall seconds to wait for a push service.
+# The timeout for requests to a push service, in wall seconds.
 TIMEOUT_S = 10.0
-# Wall seconds to pause before each attempt.
+# The delay before each attempt, in wall seconds.
 PAUSES_S = (0.0, 2.0, 10.0)
-# Wall seconds for which an alert without a deadline is valid.
+# The TTL for alerts without a deadline, in wall seconds.
 DEFAULT_TTL_S = 3600
-# A locked phone cannot renew a JWT that lasts minutes, so its subscription lasts at least for a shift.
+# A locked phone cannot renew a short-lived JWT, so subscriptions stay valid for at least the length of a shift.
 SHIFT_S = 12 * 3600
-# The push service refuses the market's key, or does not know the subscription. The phone must not count as reachable.
+# These statuses mean that the market's key or the subscription is invalid, so the phone is no longer reachable.
 ENDED_STATUSES = HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND, HTTPStatus.GONE
 
 
@@ -54,13 +54,13 @@ class Pushes:
     """The push subscriptions of one market.
 
     Args:
-        market: Returns the market that is in memory now.
-        database: Holds the table of subscriptions.
+        market: Returns the current in-memory market.
+        database: Stores the subscriptions.
         clock: The market's clock.
-        allow_private: Whether to send to private networks too.
+        allow_private: Whether to allow endpoints on private networks.
 
     Attributes:
-        records: The stored subscriptions, by courier. Some of their devices may be signed out or expired.
+        records: The stored subscriptions by courier ID, possibly including signed-out or expired devices.
     """
 
     def __init__(
@@ -75,17 +75,17 @@ class Pushes:
         self.records: dict[str, list[KeptSubscription]] = {}
         self._writing = asyncio.Lock()
         self._session: aiohttp.ClientSession | None = None
-        # The courier of each task.
+        # Maps each running task to its courier ID.
         self._tasks: dict[asyncio.Task[None], str] = {}
 
     async def load(self) -> None:
-        """Read the table."""
+        """Load the subscriptions from the database."""
         async with self._writing:
             rows = await self._pool.fetch(query("push_subscriptions"), self._market_id)
             self.records = {row["person_id"]: list(map(KeptSubscription.FromString, row["records"])) for row in rows}
 
     async def close(self) -> None:
-        """Drop the messages in progress."""
+        """Cancel in-flight messages and close the HTTP session."""
         await end_tasks(self._tasks)
         session = self._session
         self._session = None
@@ -95,7 +95,7 @@ class Pushes:
     # --- subscriptions
 
     def get_subscriptions(self, courier_id: str) -> list[KeptSubscription]:
-        """Return the subscriptions of those devices of a courier that are neither signed out nor expired."""
+        """Return a courier's subscriptions, excluding signed-out and expired devices."""
         return [record for record in self.records.get(courier_id, ()) if self._is_valid(courier_id, record)]
 
     def _is_valid(self, courier_id: str, record: KeptSubscription) -> bool:
@@ -108,7 +108,7 @@ class Pushes:
         return queries.find_device(market, record.device_id, wall_us()) is not None
 
     async def subscribe(self, caller: Caller, subscription: PushSubscription, language: str) -> None:
-        """Set the subscription of the caller's device. Raises InvalidField."""
+        """Store a subscription for the caller's device. Raise InvalidField if its keys or URLs are invalid."""
         new = KeptSubscription(
             subscription=subscription,
             language=language,
@@ -126,7 +126,7 @@ class Pushes:
         if not self._allow_private and (url.scheme != "https" or await find_private_address(str(url.raw_host))):
             raise InvalidField("subscription.endpoint", "must be an https URL outside private networks")
 
-        # The renewal of a JWT can give the same browser another device id.
+        # Match on the endpoint too, because renewing a JWT can give the same browser a new device ID.
         await self.replace(
             caller.person_id,
             lambda record: record.device_id == new.device_id or record.subscription.endpoint == subscription.endpoint,
@@ -136,7 +136,7 @@ class Pushes:
     async def replace(
         self, courier_id: str, should_delete: Callable[[KeptSubscription], bool], *new: KeptSubscription
     ) -> None:
-        """Delete the courier's subscriptions that are selected or whose devices have ended, and add new ones."""
+        """Delete a courier's subscriptions that match ``should_delete`` or are no longer valid, and add ``new``."""
         async with self._writing:
             others = [record for record in self.get_subscriptions(courier_id) if not should_delete(record)]
             others.sort(key=lambda record: record.expires_s)
@@ -151,7 +151,7 @@ class Pushes:
                 del self.records[courier_id]
 
     def delete_ended(self) -> None:
-        """Delete the subscriptions of all devices that have ended, in the background."""
+        """Delete the subscriptions of signed-out and expired devices in the background."""
         for courier_id, records in self.records.items():
             if self.get_subscriptions(courier_id) != records:
                 self._start(courier_id, partial(self.replace, courier_id, lambda _record: False))
@@ -159,7 +159,7 @@ class Pushes:
     # --- messages
 
     def send(self, courier_id: str, alert: Alert, until_us: int = 0) -> None:
-        """Alert a courier's devices in the background. ``until_us``: the market time at which the alert expires."""
+        """Send an alert to a courier's devices in the background. It expires at ``until_us`` (market time), if set."""
         for record in self.get_subscriptions(courier_id):
             self._start(courier_id, partial(self._deliver, courier_id, record, alert, until_us))
 
@@ -194,7 +194,7 @@ class Pushes:
             )
 
     async def _post(self, url: str, body: bytes, headers: dict[str, str]) -> int:
-        """Return the HTTP status of the response, or 0 if none comes."""
+        """Post a message and return the HTTP status, or 0 if there is no response."""
         if self._session is None:
             self._session = open_guarded_session(
                 allow_private=self._allow_private, timeout=aiohttp.ClientTimeout(TIMEOUT_S)
@@ -224,5 +224,5 @@ def _build_message(record: KeptSubscription, alert: Alert, seed: bytes) -> tuple
 async def _run_and_log_failure(work: Callable[[], Awaitable[None]]) -> None:
     try:
         await work()
-    except Exception as error:  # nobody waits for the result
+    except Exception as error:  # nothing awaits this task
         log.warning("work on a push subscription failed: %s", redact_error(error))

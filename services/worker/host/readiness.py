@@ -10,14 +10,14 @@ from services.worker.host.log_writer import StallTimer
 
 
 def moved_error(market_id: str) -> MarketUnavailable:
-    """Return the error for calls that another process can carry out."""
+    """Return the error for requests that should be retried on the process that is taking over the market."""
     return MarketUnavailable("MOVED", f"market {market_id!r} is moving to another process; try again")
 
 
 class Readiness:
-    """A market accepts commands while it is loaded, holds its lock, can write, and does not drain.
+    """Tracks whether a market can accept commands: it must be loaded, hold its lock, be writable and not be draining.
 
-    During a pause, commands wait. ``lost``: a future that is done when this process can no longer serve the market.
+    Commands wait while the market is paused. The ``lost`` future completes when this process can no longer serve it.
     """
 
     def __init__(self, market_id: str, lock: MarketLock, lost: asyncio.Future[None], stall_timer: StallTimer) -> None:
@@ -39,27 +39,27 @@ class Readiness:
         return self._open and self._not_paused.is_set() and can_write and not self._lost.done()
 
     def open(self) -> None:
-        """Accept commands, once the market is loaded. A draining market stays closed."""
+        """Mark the market as loaded and start accepting commands, unless it is draining."""
         self._loaded = True
         self._open = not self._draining
 
     def close(self) -> None:
-        """Refuse commands until the market is loaded again."""
+        """Reject commands until the market has reloaded."""
         self._open = False
 
     def drain(self) -> None:
-        """Refuse commands until the process ends."""
+        """Reject commands until the process exits."""
         self._open = False
         self._draining = True
 
     def move(self) -> None:
-        """Refuse commands and reads from now on, because another process will carry them out."""
+        """Reject commands and reads from now on, because another process is taking over the market."""
         self._open = False
         self._draining = True
         self._moved = True
 
     def pause(self) -> None:
-        """Make commands wait until ``resume``."""
+        """Make commands wait until ``resume`` is called."""
         self._not_paused.clear()
 
     def resume(self) -> None:
@@ -69,7 +69,7 @@ class Readiness:
         await self._not_paused.wait()
 
     def check(self) -> None:
-        """Raise MarketUnavailable unless commands are accepted."""
+        """Raise MarketUnavailable unless the market is accepting commands."""
         self.check_owned()
         if self._stall_timer.stalled:
             raise MarketUnavailable("NOT_ACCEPTING", "the event log cannot be written now; try again")
@@ -77,18 +77,18 @@ class Readiness:
             raise MarketUnavailable("NOT_ACCEPTING", "the market is starting or stopping; try again")
 
     def check_not_stopping(self) -> None:
-        """Raise MarketUnavailable once the server stops. It would wait in vain for a stream that began now."""
+        """Raise MarketUnavailable if the server is shutting down, since a new stream would only delay the shutdown."""
         if self._draining and not self._moved:
             raise MarketUnavailable("DRAINING", "the server is stopping; try again")
 
     def check_readable(self) -> None:
-        """Raise MarketUnavailable before the first load, and StaleWriter once memory may be out of date."""
+        """Raise MarketUnavailable before the first load, or StaleWriter if the in-memory state may be out of date."""
         if not self._loaded:
             raise MarketUnavailable("STARTING", "the market is starting; try again")
         self.check_owned()
 
     async def confirm(self) -> None:
-        """Raise MarketUnavailable unless this process certainly still serves the market."""
+        """Confirm that this process still owns the market, and raise MarketUnavailable if that is not certain."""
         self.check_owned()
         await self._lock.confirm()
 

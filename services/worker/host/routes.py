@@ -24,14 +24,14 @@ from services.routing.router import Router
 
 T = TypeVar("T")
 
-# Wall seconds that one decision waits for the router in all.
+# The total time that one decision may wait for the router, in wall seconds.
 WAIT_S = 1.0
-# The maximum number of waits for one decision. A response can lead the decision to further legs.
+# The maximum number of router waits per decision. Each response may reveal that the decision needs more legs.
 MAX_WAITS = 4
 
 
 class RoutesMissing(BaseException):
-    """A decision lacks legs that the router can measure. Handlers of failed decisions must not catch this."""
+    """Raised when a decision needs legs from the router. It is a BaseException so that error handlers ignore it."""
 
     def __init__(self, queries: Iterable[RouteQuery]) -> None:
         super().__init__()
@@ -39,9 +39,9 @@ class RoutesMissing(BaseException):
 
 
 class Routes:
-    """The roads of a served market, and its router if it has one.
+    """A hosted market's road data and optional router.
 
-    ``prices``: how many quotes and jobs were priced on roads, by their TripSource.
+    ``prices`` counts the quotes and jobs priced while a router is configured, by TripSource.
     """
 
     def __init__(self, table: RoadTimes | None, router: Router | None) -> None:
@@ -50,11 +50,11 @@ class Routes:
         self.prices: Counter[int] = Counter()
 
     async def retry_with_routes(self, attempt: Callable[[bool], Awaitable[T]], caller_id: str = "") -> T:
-        """Return the result of ``attempt(may_wait)``. Repeat it after each wait for the router.
+        """Return the result of ``attempt(may_wait)``, fetching any missing routes and retrying as needed.
 
         Args:
-            attempt: Passes ``may_wait`` to ``decide``. It must check again all that can change during a wait.
-            caller_id: As for ``Router.fetch``.
+            attempt: Passes ``may_wait`` on to ``decide``. It must recheck anything that can change during a fetch.
+            caller_id: Passed to ``Router.fetch``.
         """
         if self.router is None:
             return await attempt(False)
@@ -74,24 +74,24 @@ class Routes:
         return await attempt(False)
 
     def decide(self, decide: Callable[[], T], may_wait: bool) -> T:
-        """Return ``decide()``, which changes nothing. Raise RoutesMissing if it lacks legs and ``may_wait``.
+        """Run the side-effect-free ``decide()``. Raise RoutesMissing if legs are missing and ``may_wait`` is true.
 
-        If a leg is still missing, decide again with estimates for all legs. With mixed sources, the price of a change
-        to a job would include the difference between the router's result and the estimate.
+        If the missing legs cannot be fetched, decide again using estimates for all legs. Mixing sources would add the
+        difference between the router's result and the estimate to the price of a job change.
         """
         roads = self.roads
         router = self.router
         if router is None:
             return decide()
 
-        roads.router_profiles = router.profiles  # they are known once the router has responded
+        roads.router_profiles = router.profiles  # only known once the router has responded
         missing: set[RouteQuery] = set()
         roads.missing = missing
         try:
             result = decide()
             if not missing:
                 return result
-        except DispatchError:  # the router may know a street that the table does not
+        except DispatchError:  # the router may cover a street that is not in the table
             if not missing:
                 raise
         finally:
@@ -111,14 +111,14 @@ class Routes:
     async def fetch_legs(
         self, points: Sequence[Point], profile: Profile, job: job_pb.Job | None = None
     ) -> list[job_pb.RouteLeg]:
-        """Return the polyline between each two consecutive points: the router's, or else a straight line.
+        """Return a polyline for each pair of consecutive points, from the router if possible or as a straight line.
 
-        The legs are fetched one by one, to leave the router's connections free for pricing.
+        The legs are fetched sequentially, to keep the router's connections free for pricing.
 
         Args:
             points: The positions, in order.
-            profile: The vehicle's travel profile.
-            job: If given, its stops prefer the streets of their addresses.
+            profile: The vehicle's routing profile.
+            job: If given, its stops are snapped to the streets in their addresses where possible.
         """
         legs = []
         for start, end in pairwise(points):
@@ -133,7 +133,7 @@ class Routes:
         return legs
 
     def count_prices(self, events: Iterable[events_pb.Event]) -> None:
-        """Count the quotes and jobs that the events make."""
+        """Add the quotes and jobs that the events create to ``prices``."""
         if self.router is None:
             return
 

@@ -14,9 +14,9 @@ from dispatcher.market.people.devices import build_signed_out_error
 from services.calls.caller import Caller
 from services.runtime.tasks import time_limit
 
-# The maximum number of people whose devices are remembered.
+# The maximum number of people whose devices are tracked.
 MAX_PEOPLE = 20_000
-# The maximum number of devices that are remembered for each.
+# The maximum number of devices tracked per person.
 MAX_DEVICES = 10
 
 
@@ -26,17 +26,17 @@ def wall_us() -> int:
 
 
 class SignOuts:
-    """Tracks callers and their streams. ``market`` returns the market that is in memory now."""
+    """Tracks callers and their streams. ``market`` returns the current in-memory market."""
 
     def __init__(self, market: Callable[[], Market]) -> None:
         self._market = market
-        # person -> device -> its last caller and the wall-clock time; the latest last
+        # person ID -> device ID -> (last caller, wall-clock time), least recently seen first
         self._seen: OrderedDict[str, dict[str, tuple[Caller, int]]] = OrderedDict()
-        # person -> the function that ends an open stream -> its caller
+        # person ID -> callback that closes an open stream -> the stream's caller
         self._streams: dict[str, dict[Callable[[Unauthenticated], None], Caller]] = {}
 
     def check(self, caller: Caller) -> None:
-        """Note the device of a call. Raises Unauthenticated if the caller is signed out."""
+        """Raise Unauthenticated if the caller is signed out, and otherwise record their device as recently seen."""
         if self._is_signed_out(caller):
             raise build_signed_out_error()
         if not caller.device_id:
@@ -53,7 +53,7 @@ class SignOuts:
             self._seen.popitem(last=False)
 
     def get_recent_callers(self, person_id: str) -> dict[str, tuple[Caller, int]]:
-        """Return by device the person's recent callers who are not signed out, with the wall-clock time."""
+        """Return (caller, wall-clock time last seen) by device ID for a person's recent, still signed-in devices."""
         streams = {caller.device_id: (caller, wall_us()) for caller in self._streams.get(person_id, {}).values()}
         devices = self._seen.get(person_id, {}) | streams
         return {
@@ -63,11 +63,11 @@ class SignOuts:
         }
 
     def watch(self, caller: Caller, end: Callable[[Unauthenticated], None]) -> None:
-        """Call ``end`` when the caller of a stream is signed out, until ``unwatch``."""
+        """Register ``end`` to be called if a stream's caller is signed out before ``unwatch`` is called."""
         self._streams.setdefault(caller.person_id, {})[end] = caller
 
     def unwatch(self, caller: Caller, end: Callable[[Unauthenticated], None]) -> None:
-        """Forget a stream. May be called twice."""
+        """Unregister a stream. This is idempotent."""
         streams = self._streams.get(caller.person_id, {})
         streams.pop(end, None)
         if not streams:
@@ -79,7 +79,7 @@ class SignOuts:
         self.check(caller)
 
         def end(_error: Unauthenticated) -> None:
-            with suppress(RuntimeError):  # the block is ending already
+            with suppress(RuntimeError):  # the block is already exiting
                 limit.reschedule(0)
 
         self.watch(caller, end)
@@ -90,13 +90,13 @@ class SignOuts:
             self.unwatch(caller, end)
 
     def end_streams(self, person_id: str) -> None:
-        """End the streams of the person's devices that are signed out."""
+        """Close the streams of a person's signed-out devices."""
         for end, caller in list(self._streams.get(person_id, {}).items()):
             if self._is_signed_out(caller):
                 end(build_signed_out_error())
 
     def forget(self, person_id: str) -> None:
-        """Forget the devices of an erased person, and end the streams of their invited devices."""
+        """Stop tracking an erased person's devices, and close the streams of their invited devices."""
         self._seen.pop(person_id, None)
         self.end_streams(person_id)
 

@@ -14,9 +14,9 @@ from services.runtime.tasks import PeriodicTask
 
 log = logging.getLogger(__name__)
 
-# Wall seconds between two reads.
+# The polling interval, in wall seconds.
 EVERY_S = 30.0
-# The names under which 0.5.0 stored its tests. Two measured their effect in another unit, so only the verdict is kept.
+# Test names stored by version 0.5.0. Two tests measured their effect in different units, so only their verdict is kept.
 RENAMED = {
     "personalised_pay": "pay:courier",
     "pay_by_acceptance": "pay:acceptance_rate",
@@ -28,7 +28,7 @@ IN_OTHER_UNITS = ("pay_by_acceptance", "decline_penalty")
 
 
 class StoredAudit(PeriodicTask):
-    """Reads a market's latest audit result into ``summary``, which is None if there is no result."""
+    """Polls a market's latest audit result into ``summary``, which is None if there is no result."""
 
     def __init__(self, reader: LogReader) -> None:
         self._reader = reader
@@ -43,7 +43,7 @@ class StoredAudit(PeriodicTask):
 
 
 def _upgrade(stored: AuditSummary) -> AuditSummary:
-    """Return a summary with the current test names, and without the unreliable take-rate verdict of 0.5.0."""
+    """Convert a stored summary to the current test names, dropping version 0.5.0's unreliable take-rate verdict."""
     findings = [finding for finding in stored.findings if finding.test != "rising_take_rate"]
     for finding in findings:
         if finding.test in IN_OTHER_UNITS:

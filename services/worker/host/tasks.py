@@ -15,14 +15,14 @@ log = logging.getLogger(__name__)
 
 
 class MarketLost(RuntimeError):
-    """An unexpected error ended a market, or a task that all markets need."""
+    """Raised when an unexpected error stops a market, or a task that all markets depend on."""
 
 
 class Supervision:
-    """Runs tasks and notices their failures. Create it in a running event loop.
+    """Runs tasks and detects their failures. It must be created inside a running event loop.
 
     Attributes:
-        lost: A future that gets the error of the first task that fails. The server then ends.
+        lost: A future that is set to the error of the first failed task, after which the server shuts down.
     """
 
     def __init__(self) -> None:
@@ -30,16 +30,16 @@ class Supervision:
         self._running: set[asyncio.Task[None]] = set()
 
     def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        """Run the work as a task whose failure ends the server."""
+        """Run a coroutine as a supervised task. If it fails, the server shuts down."""
         task = asyncio.create_task(work)
         self._running.add(task)
         task.add_done_callback(self._on_task_done)
         return task
 
     def raise_failure(self) -> None:
-        """Raise the error of the first task that has failed, if there is one.
+        """Raise the error of the first failed task, if any.
 
-        Replace an unexpected error by MarketLost, because its text may hold personal data.
+        An unexpected error is replaced with MarketLost, because its message may contain personal data.
         """
         failure = self.lost.exception() if self.lost.done() else None
         if isinstance(failure, DispatchError | EmbeddedPostgresError):
@@ -49,7 +49,7 @@ class Supervision:
             raise MarketLost(text) from None
 
     def cancel(self) -> None:
-        """Cancel all tasks that still run. Call it before what they use is closed."""
+        """Cancel all running tasks. Call this before closing the resources that they use."""
         for task in self._running:
             task.cancel()
 
@@ -60,19 +60,19 @@ class Supervision:
             self.fail(failure)
 
     def fail(self, failure: BaseException) -> None:
-        """Report an error that ends the work. Only the first one counts."""
+        """Report a fatal error. Only the first one is recorded."""
         if not self.lost.done():
             log.error("the market cannot be served here any longer: %s", describe_failure(failure))
             self.lost.set_exception(failure)
 
 
 class Activity:
-    """The signals that wake the loops of a market.
+    """The signals that wake a market's background loops.
 
     Attributes:
-        rounds: Wakes the loop of matching rounds.
-        ticks: Wakes the loop of the other work.
-        watches: Wakes the loop that sends the positions of couriers to clients.
+        rounds: Wakes the matching loop.
+        ticks: Wakes the tick loop, which handles all other scheduled work.
+        watches: Wakes the watch loop, which sends courier positions to clients.
     """
 
     def __init__(self) -> None:
@@ -81,14 +81,14 @@ class Activity:
         self.watches = asyncio.Event()
 
     def note_events(self) -> None:
-        """Wake the loops of rounds and ticks, because events were applied to the market."""
+        """Wake the matching and tick loops after events have been applied to the market."""
         self.rounds.set()
         self.ticks.set()
 
     def note_app(self) -> None:
-        """Wake the loop of ticks, because a courier's app has sent data for the next tick."""
+        """Wake the tick loop after a courier's app has sent data for it to process."""
         self.ticks.set()
 
     def note_watch(self) -> None:
-        """Wake the loop that serves watches of jobs, because a watch has begun."""
+        """Wake the watch loop after a client has started watching a job."""
         self.watches.set()

@@ -11,21 +11,21 @@ from services.calls.call import Call
 from services.calls.methods import METHOD_TABLE
 from services.runtime.token_buckets import make_buckets, take_tokens
 
-# Each call costs one token per job of its courier. A tour of 100 parcels allows 30 calls at once, then two a second.
+# A call costs one token per job that the courier has. A 100-parcel tour allows a burst of 30 calls, then 2 per second.
 JOBS_PER_SECOND = 200
 BURST_S = 15
-# Up to this many jobs, the edge's limit on calls is enough.
+# For couriers with up to this many jobs, the edge's rate limit is sufficient.
 MAX_FREE_JOBS = 4
 
 
 class TourLimit:
-    """The limit on methods with the option ``scales_with_tour``. It never affects reports of work."""
+    """The rate limiter for methods with the ``scales_with_tour`` option. Progress reports are never limited."""
 
     def __init__(self) -> None:
         self._buckets = make_buckets(JOBS_PER_SECOND, BURST_S)
 
     def charge(self, market: Market, call: Call[Any]) -> None:
-        """Charge a call. Raises Exhausted if its courier calls too often for the length of their tour."""
+        """Charge tokens for a call. Raise Exhausted if the courier has exceeded the rate for their tour's length."""
         if call.caller.role != Role.COURIER or not METHOD_TABLE[call.method].serving.scales_with_tour:
             return
 
@@ -36,8 +36,8 @@ class TourLimit:
         if jobs <= MAX_FREE_JOBS:
             return
 
-        cost = min(jobs, JOBS_PER_SECOND * BURST_S // 4)  # a few calls always fit
-        # Connect carries reports, so reads must not use up its tokens. The hash keeps IDs from outliving an erasure.
+        cost = min(jobs, JOBS_PER_SECOND * BURST_S // 4)  # always allow a burst of a few calls
+        # Connect carries progress reports, so it has its own bucket. Keys are hashed so that no ID survives an erasure.
         key = str(hash((courier_id, call.method == "CourierService/Connect")))
         if retry_s := take_tokens(self._buckets, key, cost):
             text = f"too many calls for a courier with {jobs} jobs: wait before the next one"

@@ -14,19 +14,19 @@ from yarl import URL
 
 from gig.v1.courier_service_pb2 import PushSubscription
 
-# The purpose for which a market derives the seed of its VAPID key from its secret.
+# The purpose label used to derive the VAPID key's seed from the market's secret.
 VAPID = "vapid key"
 HOUR_S = 3600
 SIGNATURE_HOURS = 12
 
 
 def derive_public_key(seed: bytes) -> bytes:
-    """Return the key with which browsers subscribe."""
+    """Return the VAPID public key that browsers use to subscribe."""
     return _derive_private_key(seed).public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
 
 
 def seal_message(subscription: PushSubscription, content: bytes, seed: bytes) -> tuple[bytes, dict[str, str]]:
-    """Return the body and the headers of a message. Raises ValueError for a wrong key or URL."""
+    """Return a message's encrypted body and signed headers. Raise ValueError if a key or URL is invalid."""
     from pywebpush import WebPusher
 
     keys = {"p256dh": subscription.p256dh, "auth": subscription.auth}
@@ -40,7 +40,7 @@ def seal_message(subscription: PushSubscription, content: bytes, seed: bytes) ->
 
 @lru_cache
 def _sign(seed: bytes, service: str, site: str, hour: int) -> str:
-    """Return the same signature for an hour, so that push services can cache their check of it."""
+    """Return the VAPID authorisation header. It is reused for an hour, so push services can cache its verification."""
     from py_vapid import Vapid
 
     claims = {"aud": service, "sub": site, "exp": (hour + SIGNATURE_HOURS) * HOUR_S}

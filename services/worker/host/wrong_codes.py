@@ -16,22 +16,22 @@ MINUTE_S = 60.0
 
 
 class WrongCodes:
-    """Counts wrong codes by courier and job, so that no courier can block another one.
+    """Counts incorrect codes per courier and job, so that one courier cannot lock out another.
 
-    The counts restart at 0 when another process takes over. ``clock``: monotonic seconds.
+    The counts are reset when another process takes over. ``clock`` returns monotonic time in seconds.
     """
 
     def __init__(self, clock: Callable[[], float] = monotonic) -> None:
         self._clock = clock
-        # Time, courier and job of each attempt of the last minute that is in progress or was wrong, the oldest first.
+        # (time, courier ID, job ID) for each failed or in-flight attempt in the last minute, oldest first.
         self._attempts: deque[tuple[float, str, str]] = deque()
 
     @contextmanager
     def attempt(self, courier_id: str, progress: Progress) -> Iterator[None]:
-        """Rate-limit a block that submits a progress report, if the report has a code.
+        """Rate-limit a block that submits a progress report, if the report contains a code.
 
-        Raises Exhausted after too many wrong codes. Attempts in progress count as wrong, so that concurrent attempts
-        cannot exceed the limit.
+        Raises Exhausted after too many incorrect codes. In-flight attempts count as incorrect, so that concurrent
+        attempts cannot exceed the limit.
         """
         if not progress.code:
             yield

@@ -26,18 +26,18 @@ from services.worker.host.market_runtime import MarketRuntime
 from services.worker.host.sign_outs import wall_us
 from services.worker.methods.writes import random_id
 
-# How long a link works, unless the request says otherwise.
+# How long an invitation link is valid if the request does not specify a lifetime.
 DEFAULT_LIFETIME_US = 3 * DAY_US
 
 
 class AccessService:
     def __init__(self, runtime: MarketRuntime) -> None:
         self._runtime = runtime
-        # Codes and keys follow from this key, so that a repeated request gets the same one. It is never stored.
+        # Codes and API keys are derived from this key, so that a retry returns the same secret. It is never stored.
         self._key = secrets.token_bytes(SECRET_BYTES)
 
     async def invite_person(self, call: Call[access_pb.InvitePersonRequest]) -> access_pb.InvitePersonResponse:
-        """Return an invitation and its code. The edge adds the link."""
+        """Create an invitation and return it with its code. The edge adds the link."""
         request = call.request
         request_key = build_request_key(call)
         runtime = self._runtime
@@ -61,7 +61,7 @@ class AccessService:
 
         code = self._derive_secret(device_tokens.CODE, record.device.device_id)
         token_hash = device_tokens.hash_token(code)
-        if token_hash != record.token.token_hash:  # another process made the first code
+        if token_hash != record.token.token_hash:  # another process generated the original code
             replacement = replace(
                 invitation,
                 device_id=record.device.device_id,
@@ -102,7 +102,7 @@ class AccessService:
 
         if record is not None:
             key = self._derive_secret(prefix, record.device.device_id)
-            if device_tokens.hash_token(key) == record.token.token_hash:  # otherwise another process made it
+            if device_tokens.hash_token(key) == record.token.token_hash:  # otherwise another process generated it
                 return access_pb.CreateKeyResponse(device=record.device, key=key)
         raise WrongState("KEY_NOT_KEPT", "the key of this request_id cannot be shown again: send a new request_id")
 
@@ -130,13 +130,13 @@ class AccessService:
 
 
 def _find_created_device(market: Market, request_key: commands.RequestKey) -> snapshot_pb.KeptDevice | None:
-    """Return the invitation or key that a call has made, or None if it has ended."""
+    """Return the invitation or API key that a request created, or None if it is no longer valid."""
     record = queries.find_device(market, market.find_subject(request_key) or "", wall_us())
     return None if record is None else copy_message(record)
 
 
 def _check_own_key(market: Market, call: Call[access_pb.SignOutRequest]) -> None:
-    """Raise NotFound unless the request names a key of its caller, or is repeated."""
+    """Raise NotFound unless the request specifies one of the caller's own keys, or is a retry."""
     key_ids = [
         device.device_id
         for device in queries.devices(market, call.caller.person_id, wall_us())

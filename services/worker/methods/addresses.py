@@ -41,33 +41,33 @@ from services.calls.call import Call
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
 
-# Wall seconds for all searches of one call.
+# The total timeout for all address lookups in one request, in wall seconds.
 TIME_LIMIT_S = 3.0
-# Results of a search that names no limit, and candidates in an error.
+# The default number of search results, and the maximum number of candidates in an error.
 DEFAULT_RESULTS = 5
-# The number of a client's newest jobs in which its recipients are found.
+# How many of a client's most recent jobs are searched for past recipients.
 REMEMBERED_JOBS = 1000
-# The maximum number of recipients before the map's results.
+# The maximum number of past recipients to list ahead of the map results.
 MAX_RECIPIENTS = 3
-# The limit of StopDetails.instructions.
+# The maximum length of StopDetails.instructions.
 MAX_INSTRUCTIONS = 1000
 NO_SOURCE = "this market cannot look up addresses: send a position with latitude and longitude instead"
 
 
 class Addresses:
-    """The addresses of a market. ``source``: its index or geocoder, None if it has neither."""
+    """Address lookups for one market. ``source`` is its address index or geocoder, or None if it has neither."""
 
     def __init__(self, runtime: MarketRuntime, source: AddressSource | None) -> None:
         self._runtime = runtime
         self._source = source
 
     async def search(self, call: Call[job_service_pb.SearchAddressesRequest]) -> job_service_pb.SearchAddressesResponse:
-        """Return the client's recipients that match a text, then the best matches of the source.
+        """Return the client's past recipients that match the query, followed by the source's best matches.
 
         Raises:
-            NotAllowed: The recipients belong to another client, and the caller is no operator.
-            WrongState: There is neither a recipient nor a source.
-            MarketUnavailable: The source does not respond in time.
+            NotAllowed: The recipients belong to another client, and the caller is not an operator.
+            WrongState: No recipient matches, and the market has no address source.
+            MarketUnavailable: The source timed out.
         """
         request = call.request
         caller = call.caller
@@ -76,7 +76,7 @@ class Addresses:
         if client_id != own_id:
             if Role.OPERATOR not in caller.roles:
                 raise NotAllowed("NOT_YOURS", "these are the recipients of another person", method=call.method)
-            call.caller = replace(caller, role=Role.OPERATOR)  # so that the log records the access
+            call.caller = replace(caller, role=Role.OPERATOR)  # so that the access is logged
         call.report(client_id)
 
         recipients = await self.load_recipients(client_id)
@@ -95,7 +95,7 @@ class Addresses:
         return job_service_pb.SearchAddressesResponse(addresses=addresses[:limit])
 
     async def load_recipients(self, client_id: str) -> Recipients:
-        """Return what the jobs of a client say about its recipients; nothing for an empty id."""
+        """Load a client's past recipients from their recent jobs. The result is empty if ``client_id`` is empty."""
         if not client_id:
             return Recipients(())
 
@@ -106,7 +106,7 @@ class Addresses:
     async def reverse_geocode(
         self, request: job_service_pb.ReverseGeocodeRequest
     ) -> job_service_pb.ReverseGeocodeResponse:
-        """Return the address at a position. Raises the errors of ``search``."""
+        """Return the address at a position. Raises WrongState without a source, and MarketUnavailable on a timeout."""
         point = to_point(request.position)
         async with self._use_source() as source:
             candidate = await source.reverse_geocode(point, is_rough=request.rough)
@@ -116,9 +116,9 @@ class Addresses:
         return job_service_pb.ReverseGeocodeResponse(address=None if candidate is None else candidate.to_address())
 
     async def locate(self, call: Call[Any]) -> None:
-        """Replace each address in a request by its position. Raises UnclearAddress, and the errors of ``search``.
+        """Replace each address in a request with its position. Raises UnclearAddress, or the errors of ``search``.
 
-        A repeated call needs no positions: the market knows it by the digest of the request that the caller sent.
+        Retries are not geocoded again, because the market recognises them by the digest of the original request.
         """
         places = [
             (path, place) for path, place in find_messages_with_paths(call.request, types_pb.Place) if place.address
@@ -134,12 +134,12 @@ class Addresses:
         try:
             await self._locate_places(call.request, [(path, place) for path, place in places if place.address])
         except DispatchError:
-            # An earlier attempt may have succeeded meanwhile.
+            # An earlier attempt may have succeeded in the meantime.
             if not await self._is_repeated(call):
                 raise
 
     async def _locate_places(self, request: Any, places: list[tuple[str, types_pb.Place]]) -> None:
-        """Replace the address of each place of a request, which comes with its path. Raises as ``locate`` does."""
+        """Geocode a request's places, given as (field path, place) pairs. Raises the same errors as ``locate``."""
         if not places:
             return
 
@@ -166,7 +166,7 @@ class Addresses:
     async def locate_imported(
         self, field: str, spec: job_pb.JobSpec, recipients: Recipients
     ) -> job_service_pb.AddressMatch:
-        """Replace the address of a row's "pickup" or "dropoff". Raises as ``locate``, with plausible candidates."""
+        """Geocode an imported row's "pickup" or "dropoff". Raises like ``locate``, with plausible candidates only."""
         place = getattr(spec, field)
         text = place.address
         async with self._use_source(field) as source:
@@ -192,17 +192,17 @@ class Addresses:
         pickup: types_pb.Place,
         recipients: Recipients,
     ) -> tuple[Match | None, list[Match]]:
-        """Return the unambiguous match of an address, if any, and all matches.
+        """Return the unambiguous match for an address, if any, along with all matches.
 
-        Unless the address clearly names a house, the client's earlier recipients come first.
+        Unless the address clearly identifies a house, the client's past recipients take precedence.
 
-        Add the address's note to the ``details`` of its stop.
+        Any note in the address is added to the stop's ``details``.
         """
         text, note = split_note(address)
         near = to_point(pickup.position) if pickup.HasField("position") else None
         matches = await self._find_matches(source, text, near, is_finished=True)
 
-        # A pin that the client has moved ends the doubt about a number.
+        # If the client has moved the pin before, that resolves any doubt about the house number's location.
         matches = [
             recipients.move_to_pin(match) if match.fits and match.location == Location.DOUBTFUL else match
             for match in matches
@@ -235,7 +235,7 @@ class Addresses:
 
     @asynccontextmanager
     async def _use_source(self, field: str = "") -> AsyncIterator[AddressSource]:
-        """Yield the source, and limit the time of the block. ``field``: the address that needs the source."""
+        """Yield the address source and apply a timeout to the block. ``field`` is the field to cite in errors."""
         if self._source is None:
             raise WrongState("NO_GEOCODER", f"{field}: {NO_SOURCE}" if field else NO_SOURCE)
 
@@ -248,7 +248,7 @@ class Addresses:
 
 
 def add_notes(details: job_pb.StopDetails, *notes: str) -> None:
-    """Add the notes of an address, such as a floor, to the courier's instructions, unless they are there already."""
+    """Append address notes, such as a floor number, to the courier's instructions, skipping duplicates."""
     new_notes = [note for note in notes if not has_note(details.instructions, note)]
     if new_notes:
         instructions = ", ".join(filter(None, [details.instructions, *new_notes]))
@@ -257,7 +257,7 @@ def add_notes(details: job_pb.StopDetails, *notes: str) -> None:
 
 @lru_cache(maxsize=256)
 def _compute_centre(zones: ZoneSet) -> Point | None:
-    """Return the centre of the service area, or None without one."""
+    """Return the centre of the service area, or None if there is no service area."""
     areas = [zone.polygon for zone in zones.zones if zone.rule is Rule.SERVICE_AREA]
     centre = shapely.GeometryCollection(areas).centroid
     return None if centre.is_empty else (centre.y, centre.x)

@@ -18,9 +18,9 @@ from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
 from services.worker.host.market_runtime import MarketRuntime
 
-# How long an estimate is reused, in market time. A shorter time would reveal how individual couriers move.
+# How long an estimate is cached, in market time. Refreshing more often would reveal individual couriers' movements.
 REUSE_US = 30 * SECOND
-# The minimum number of couriers for each level of supply.
+# The minimum number of couriers for each supply level.
 SUPPLY = (
     (20, job_service_pb.COURIER_SUPPLY_MANY),
     (5, job_service_pb.COURIER_SUPPLY_SOME),
@@ -31,7 +31,7 @@ SUPPLY = (
 
 @dataclass(frozen=True, slots=True)
 class Forecast:
-    """The times to show for a job. ``pickup_us`` is in market time, and ``shortage`` says why it is missing."""
+    """The estimated times for a job. ``pickup_us`` is in market time; if it is None, ``shortage`` may explain why."""
 
     arrival: job_pb.ArrivalEstimate | None
     pickup_us: int | None = None
@@ -39,7 +39,7 @@ class Forecast:
 
     @classmethod
     def as_logged(cls, job: job_pb.Job) -> Forecast:
-        """Return the forecast from the job's record, which ignores the couriers online."""
+        """Return the forecast stored in the job, which does not take online couriers into account."""
         return cls(job.arrival if job.HasField("arrival") else None)
 
     @classmethod
@@ -50,22 +50,22 @@ class Forecast:
         pickup_us: int | None,
         shortage: job_pb.Shortage.ValueType = job_pb.SHORTAGE_NOBODY_FREE,
     ) -> Forecast:
-        """Return the forecast for a pickup time, or for a shortage if there is none."""
+        """Build a forecast from a pickup time, or report ``shortage`` if ``pickup_us`` is None."""
         arrival = queries.arrival_after_pickup(market, job, pickup_us) if job.HasField("arrival") else None
         return cls(arrival, shortage=shortage) if pickup_us is None else cls(arrival, pickup_us)
 
 
 def _needs_courier_by(job: job_pb.Job, by_us: int) -> bool:
-    """Return whether a job has no courier and is due by a market time. Parcels wait for a tour instead."""
+    """Return whether a job is unassigned and due by ``by_us``. Parcels are excluded, since they wait for a tour."""
     is_open = lifecycle.get_state_without_offer(job) in (lifecycle.QUOTED, lifecycle.QUEUED)
     return is_open and job.goods != PARCEL and due_pickup_us(job) <= by_us
 
 
 def forecast_for_operator(runtime: MarketRuntime, job: job_pb.Job) -> Forecast:
-    """Return a quote's forecast from the first suitable courier who can come."""
+    """Return a quote's forecast, based on the suitable courier who could arrive first."""
     market = runtime.market
     now_us = runtime.clock.now()
-    # A repeated request can return a quote that has since been placed or has expired.
+    # A retry can return a quote that has since been placed or has expired.
     is_quoted = queries.jobs(market).get(job.job_id, job_pb.Job()).state == lifecycle.QUOTED
     if not (is_quoted and _needs_courier_by(job, now_us + LATE_NOTICE_US)):
         return Forecast.as_logged(job)
@@ -78,18 +78,18 @@ def forecast_for_operator(runtime: MarketRuntime, job: job_pb.Job) -> Forecast:
 
 
 class AvailabilityByArea:
-    """Estimates how many couriers are near a pickup. All pickups of an area get the same response."""
+    """Estimates courier availability near a pickup. All pickups in the same area share one estimate."""
 
     def __init__(self, runtime: MarketRuntime) -> None:
         self._runtime = runtime
         self._since_us = 0
-        # By area and kind of job, since ``_since_us``.
+        # The estimates cached since ``_since_us``, keyed by area and job kind.
         self._estimates: dict[tuple[int, int], Availability] = {}
 
     def build_response(
         self, market: Market, request: job_service_pb.GetAvailabilityRequest
     ) -> job_service_pb.GetAvailabilityResponse:
-        """Return the response for a pickup. Raises InvalidField if the market does not serve it."""
+        """Return the availability at a pickup. Raise InvalidField if the market does not serve that location."""
         now_us = self._runtime.clock.now()
         surge_percent = market.surge_percent(request.pickup, request.kind, now_us)
         estimate = self._estimate(market, request.pickup, request.kind, now_us)
@@ -129,7 +129,7 @@ class AvailabilityByArea:
         return Forecast.from_pickup(market, job, pickup_us)
 
     def _has_free_neighbour(self, market: Market, job: job_pb.Job, now_us: int) -> bool:
-        """Return whether an area next to the job's pickup has a courier to spare."""
+        """Return whether any area adjacent to the job's pickup has a spare courier."""
         pickup = job.stops[FIRST].place.position
         area = cell_at(pickup.latitude, pickup.longitude, RESOLUTION)
         # The centres of adjacent cells are about two radii apart.

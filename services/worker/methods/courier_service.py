@@ -145,8 +145,8 @@ class CourierService:
             request_key=build_request_key(call),
         )
 
-        # Check that the market accepts the proof. Then store the file before the event, so that no event names a
-        # missing file.
+        # First check that the market would accept the proof. Then store the file before appending the event, so that
+        # no event refers to a missing file.
         await runtime.with_past_job(
             lambda attempt: runtime.read(lambda market: market.decide(attempt, runtime.clock.now())), command
         )
@@ -167,7 +167,7 @@ class CourierService:
 
         from_tracker = queries.is_tracker(runtime.market, call.caller.device_id)
         if from_tracker:
-            # A tracker knows nothing of shifts, and sends what it has stored in the courier's own time too.
+            # A tracker is unaware of shifts, so it also uploads positions recorded while the courier was off duty.
             taken_us = timestamp_us(batch.start_time) + runtime.positions.clock_offset_us(courier_id)
             if not queries.works_since(runtime.market, courier_id, taken_us):
                 return courier_pb.ReportLocationsResponse()
@@ -214,7 +214,7 @@ class CourierService:
         else:
             await pushes.replace(request.courier_id, lambda record: record.device_id == call.caller.device_id)
 
-        # Fail if another process has taken over meanwhile: it may have read the table before this change.
+        # Fail if another process has taken over in the meantime: it may have loaded the table before this change.
         await self._runtime.read(lambda _market: None)
         if request.test:
             pushes.send(request.courier_id, Alert.TEST)
@@ -302,7 +302,7 @@ class CourierService:
 
 
 def _find_own_job(market: Market, job_id: str, courier_id: str) -> job_pb.Job | None:
-    """Return a job in memory, unless it has gone to the queue or to another courier."""
+    """Return an in-memory job if it is still assigned to this courier, and otherwise None."""
     job = queries.jobs(market).get(job_id)
     if job is None or job.courier_id != courier_id or not job.HasField("assign_time"):
         return None

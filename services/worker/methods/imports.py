@@ -57,21 +57,21 @@ from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.addresses import Addresses, add_notes
 from services.worker.views.page_tokens import decode_token, encode_token
 
-# A call ends after this many rows.
+# The maximum number of rows to process in one request.
 MAX_PAGE_ROWS = 50
-# It also ends after the row in which this many wall seconds have passed.
+# The time budget for one request, in wall seconds. It is checked between rows.
 MAX_PAGE_S = 3.0
-# A file is compared with this many of a client's newest jobs, to find corrected dates and deleted rows.
+# How many of a client's most recent jobs are compared with the file, to detect corrected dates and deleted rows.
 COMPARED_JOBS = 1500
 
 
 @dataclass(slots=True, kw_only=True)
 class Import:
-    """One call of ImportJobs.
+    """The state of one ImportJobs request.
 
     Attributes:
-        lock: Held while a job is placed or changed. All imports of the market share it.
-        previewed_jobs: The number of jobs that a preview would have placed for the client of the request.
+        lock: Held while placing or changing a job. It is shared by all imports in the market.
+        previewed_jobs: The number of jobs that the preview would have placed so far for the request's client.
     """
 
     runtime: MarketRuntime
@@ -80,18 +80,18 @@ class Import:
     lock: asyncio.Lock
     call: Call[job_service_pb.ImportJobsRequest]
     previewed_jobs: int = 0
-    # The keys of the columns of the file.
+    # The file's column keys.
     _columns: frozenset[str] = frozenset()
-    # The client and the identity of each row of the file.
+    # A (client ID, identity) pair for each row in the file.
     _rows_in_file: frozenset[tuple[str, object]] = frozenset()
     _recipients: dict[str, Recipients] = field(default_factory=dict)
-    # By client, the newest jobs that match no row. An edited row may belong to one.
+    # Recent jobs that do not match any row, by client ID. An edited row may correspond to one of them.
     _unmatched: dict[str, list[job_pb.Job]] = field(default_factory=dict)
-    # The clients with a job that a row matches.
+    # The clients for whom the file repeats a previously imported row.
     _repeating_clients: set[str] = field(default_factory=set)
 
     async def run(self) -> job_service_pb.ImportJobsResponse:
-        """Check or place a page of rows. Raises InvalidField for the whole file, and MarketUnavailable."""
+        """Preview or import a page of rows. Raises InvalidField for a file-level error, or MarketUnavailable."""
         request = self.call.request
         first_index = 0
         if request.page_token:
@@ -133,7 +133,7 @@ class Import:
         return response
 
     async def _read_orders(self) -> OrderList:
-        """Read the file with the client's column choices. Unless this is a preview, save the request's choices."""
+        """Parse the file using the client's column mapping. Save any new mapping, unless this is a preview."""
         request = self.call.request
         caller = self.call.caller
         market = self.runtime.market
@@ -148,7 +148,7 @@ class Import:
             if not order_list.headings.keys() & {"address", "latitude"}:
                 raise build_unreadable_error(NO_ORDERS)
 
-            # Do not save a choice for a column without a heading ("#3"): in the next file it can hold anything.
+            # Do not save the mapping for a column without a heading ("#3"): the next file may use it for other data.
             named_columns = [choice for choice in request.columns if not choice.heading.removeprefix("#").isdigit()]
             if named_columns and named_columns != saved_columns[-len(named_columns) :]:
                 change = SetProfileRequest(person_id=request.client_id, columns=named_columns)
@@ -162,7 +162,7 @@ class Import:
         return ParseContext(queries.time_zone(market), queries.policy(market).currency_code, self.runtime.clock.now())
 
     async def _list_unmatched_jobs(self, client_id: str, context: ParseContext) -> list[job_pb.Job]:
-        """Return the newest jobs of a client whose ids belong to no row of the file."""
+        """Return a client's recent jobs whose IDs do not match any row in the file."""
         if client_id not in self._unmatched:
             identities = [row for client, row in self._rows_in_file if client == client_id and isinstance(row, tuple)]
             identities += [to_twin_identity(identity, context.today) for identity in identities]
@@ -178,16 +178,16 @@ class Import:
     async def _find_missing_jobs(
         self, orders: list[OrderRow], identities: list[tuple[str, ...] | InvalidField], context: ParseContext
     ) -> list[job_pb.Job]:
-        """Return the imported jobs whose rows seem to be deleted.
+        """Return the imported jobs whose rows appear to have been deleted from the file.
 
-        Only a file that repeats an imported row can lack one, and only on the days that it is about. A job without a
-        reference does not come from a file whose rows all have one, nor the reverse.
+        This only applies if the file repeats a previously imported row, and only to the days that it covers. A job
+        without a reference cannot have come from a file whose rows all have one, and vice versa.
         """
         missing_jobs = []
         default_id = self.call.request.client_id
         for client_id in sorted({order.cells.get("client", default_id) for order in orders}):
             scopes = set()
-            # A row with an error, or with a corrected date, can still belong to the job with its reference.
+            # A row with an error or a corrected date may still belong to the job that has the same reference.
             references = set()
             for order, identity in zip(orders, identities, strict=True):
                 if order.cells.get("client", default_id) != client_id:
@@ -215,7 +215,7 @@ class Import:
         identity: tuple[str, ...] | InvalidField,
         context: ParseContext,
     ) -> None:
-        """Check or place an order, and write the result into ``row``. Raises the error that refuses it."""
+        """Preview or place an order, and write the result to ``row``. Raises an error if the order is rejected."""
         request = self.call.request
         row.spec.reference = order.cells.get("reference", "")[:64]
         row.spec.dropoff.label = order.cells.get("address", "")[:200]
@@ -249,7 +249,7 @@ class Import:
             return
 
         async with self.lock:
-            # Another call may have placed it meanwhile.
+            # Another request may have placed the job in the meantime.
             existing_job = await self.runtime.read(lambda market: queries.jobs(market).get(job_id))
             if existing_job is None:
                 job = await self.runtime.submit(command, lambda market: copy_message(queries.job(market, job_id)))
@@ -261,7 +261,7 @@ class Import:
     async def _find_on_other_day(
         self, row: job_service_pb.ImportedRow, order: OrderRow, context: ParseContext
     ) -> job_pb.Job | None:
-        """Return the job that an order had before its date was corrected. If there is none, fill ``row.spec``."""
+        """Return the order's existing job if its date has been corrected. Otherwise, fill in ``row.spec``."""
         reference = normalize_reference(order.cells.get("reference", ""))
         day = find_order_day(order.cells, context.zone)
         jobs = await self._list_unmatched_jobs(row.client_id, context)
@@ -269,7 +269,7 @@ class Import:
             job for job in jobs if reference and job.imported and normalize_reference(job.reference) == reference
         ]
         for job in namesakes:
-            if job.HasField("change") and get_job_day(job, context.zone) == day:  # it was moved before
+            if job.HasField("change") and get_job_day(job, context.zone) == day:  # already moved to this day
                 return job
 
         await self._fill_spec(row, order, context)
@@ -284,7 +284,7 @@ class Import:
         return moved_job
 
     async def _preview_row(self, row: job_service_pb.ImportedRow, command: Command) -> None:
-        """Write the job that a command would place into ``row``."""
+        """Fill in ``row`` with the job that ``command`` would place."""
         job = await self.runtime.read_with_routes(lambda market: self._preview_job(market, command))
         _show_job(row, job)
 
@@ -293,7 +293,7 @@ class Import:
             self.previewed_jobs += 1
 
     def _build_key(self, *parts: str) -> commands.RequestKey:
-        """Return the idempotency key for placing or changing a job. It ignores the request's page token and choices."""
+        """Return the idempotency key for placing or changing a job. The key ignores the page token and choices."""
         return build_request_key(self.call)._replace(name=(*parts, self.call.request.request_id), digest=0)
 
     async def _find_job(self, job_id: str) -> job_pb.Job | None:
@@ -311,7 +311,7 @@ class Import:
     ) -> None:
         """Parse, validate and geocode an order into ``row.spec``, so that it is ready for PlaceJob.
 
-        ``current_spec``: the spec of the row's existing job. Its places are kept if the row still names them.
+        ``current_spec`` is the spec of the row's existing job, whose places are kept if the row has not changed them.
         """
         request = self.call.request
         market = self.runtime.market
@@ -350,7 +350,7 @@ class Import:
                     row.matches.append(await self._locate(end, row))
 
     async def _locate(self, end: str, row: job_service_pb.ImportedRow) -> job_service_pb.AddressMatch:
-        """Replace the address at one end of a row's job. Read each client's recipients once for all rows."""
+        """Geocode a row's pickup or drop-off. Each client's past recipients are loaded once and reused for all rows."""
         if row.client_id not in self._recipients:
             self._recipients[row.client_id] = await self.addresses.load_recipients(row.client_id)
         return await self.addresses.locate_imported(end, row.spec, self._recipients[row.client_id])
@@ -364,9 +364,9 @@ class Import:
         return job_pb.Job(stops=job.stops, fare=job.fare)
 
     async def _find_twin(self, client_id: str, identity: tuple[str, ...], context: ParseContext) -> job_pb.Job | None:
-        """Return the job of the same row with today's date added or removed.
+        """Return the job imported from the same row, but with today's date added or removed.
 
-        Return None unless that job is still open, or was placed today and is completed.
+        Return None unless that job is still open, or was placed today and has been completed.
         """
         twin = to_twin_identity(identity, context.today)
         if (client_id, twin) in self._rows_in_file:
@@ -382,15 +382,15 @@ class Import:
     async def _reimport_row(
         self, row: job_service_pb.ImportedRow, order: OrderRow, job: job_pb.Job, context: ParseContext
     ) -> None:
-        """Report the job that an order already has, and correct it on request. Raises the error that prevents that."""
+        """Report an order's existing job, and update it if requested. Raises an error if the update is rejected."""
         row.ClearField("matches")
         row.status = job_service_pb.IMPORT_STATUS_ALREADY_IMPORTED
-        if job.client_id != row.client_id:  # the client has been erased since
+        if job.client_id != row.client_id:  # the client has since been erased
             return
 
         _show_job(row, job)
         if self._has_done(job.job_id):
-            with suppress(InvalidField, WrongState):  # a repeated call reports the matches again
+            with suppress(InvalidField, WrongState):  # a retry reports the address matches again
                 await self._fill_spec(row, order, context)
             _show_job(row, job)
             row.status = job_service_pb.IMPORT_STATUS_PLACED
@@ -400,13 +400,13 @@ class Import:
             await self._compare(row, order, job, context)
 
     def _has_done(self, *parts: str) -> bool:
-        """Return whether an earlier attempt of this call has placed a job, or has made its change."""
+        """Return whether an earlier attempt at this request has already placed or changed the job."""
         return not self.call.request.preview and bool(self.runtime.market.find_subject(self._build_key(*parts)))
 
     async def _compare(
         self, row: job_service_pb.ImportedRow, order: OrderRow, job: job_pb.Job, context: ParseContext
     ) -> None:
-        """Add the differences between an order and its job to ``row``, and price or make the change."""
+        """Add the differences between an order and its job to ``row``, then quote or apply the change."""
         columns = self._columns
         if "reference" not in order.cells:
             # Without a reference, all other values are part of the row's identity, so they cannot have changed.
@@ -426,7 +426,7 @@ class Import:
 
             has_ended = job.state in lifecycle.TERMINAL
             row.was_edited = job.HasField("change")
-            # Retention removes the texts of ended jobs.
+            # Retention deletes the free-text fields of finished jobs, so ignore differences from empty values.
             row.differences.extend(difference for difference in differences if difference.old or not has_ended)
             row.spec.CopyFrom(to_job_spec(job) if has_ended else spec)
 
@@ -439,7 +439,7 @@ class Import:
                 await self._change_job(row)
 
     async def _change_job(self, row: job_service_pb.ImportedRow) -> None:
-        """Price the change of a job to ``row.spec``, and make it if the request says so."""
+        """Quote the change from the existing job to ``row.spec``, and apply it if requested."""
         request = self.call.request
         runtime = self.runtime
         caller = self.call.caller
@@ -469,7 +469,7 @@ class Import:
 
 
 def _rewind_context(job: job_pb.Job, context: ParseContext) -> ParseContext:
-    """Return the context in which the row of a job was first read, so that the same cells mean the same times."""
+    """Return the parse context from when a job was first imported, so that the same cells give the same times."""
     return replace(context, now_us=timestamp_us(job.place_time))
 
 
@@ -492,7 +492,7 @@ def _get_change_status(job: job_pb.Job) -> job_service_pb.ImportStatus.ValueType
 
 
 def _show_price(row: job_service_pb.ImportedRow, change: job_pb.JobChange) -> None:
-    """Add the price of a change to its row. Raise WrongState if it is impossible, or causes a delay or a fee."""
+    """Add a change's price to its row. Raise WrongState if the change is impossible, or causes a delay or a fee."""
     reasons = [*change.obstacles, *change.delays]
     if change.cancellation_fee_minor_units:
         reasons.append("it ends a reservation late, which costs a fee")
@@ -505,7 +505,7 @@ def _show_price(row: job_service_pb.ImportedRow, change: job_pb.JobChange) -> No
 
 
 def _resolve_clients(orders: list[OrderRow], market: Market, default_id: str) -> Iterator[OrderRow]:
-    """Yield the orders with the id of the client whom each names by id or by name, or else with ``default_id``."""
+    """Yield the orders with each client name or ID resolved to a client ID, which defaults to ``default_id``."""
     ids_by_name = defaultdict[str, set[str]](set, {tidy(default_id): {default_id}})
     for profile in queries.profiles(market).values():
         if profile.roles == [Role.COURIER]:
@@ -516,7 +516,7 @@ def _resolve_clients(orders: list[OrderRow], market: Market, default_id: str) ->
     for order in orders:
         name = order.cells.get("client", default_id)
         candidates = ids_by_name[tidy(name)]
-        if name in candidates:  # an exact id wins over similar ids and names
+        if name in candidates:  # an exact ID match takes precedence over similar IDs and names
             candidates = {name}
 
         try:
@@ -527,7 +527,7 @@ def _resolve_clients(orders: list[OrderRow], market: Market, default_id: str) ->
 
 
 def _show_job(row: job_service_pb.ImportedRow, job: job_pb.Job) -> None:
-    """Copy a job's id, number, places, pickup time, drop-off details and fare into its row."""
+    """Copy a job's ID, number, places, pickup time, drop-off details and fare into its row."""
     pickup = job.stops[stops.FIRST]
     dropoff = stops.get_dropoff(job)
 

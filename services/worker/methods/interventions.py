@@ -26,15 +26,15 @@ from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.language import load_language
 from services.worker.methods.writes import build_command
 
-# --- Selection of jobs
+# --- Job selection
 
 _NOT_IN_PROGRESS = TERMINAL | {QUOTED}
 
 
 def select_jobs(market: Market, selection: operations_pb.JobSelection) -> list[str]:
-    """Return the ids of the jobs that match all fields, the oldest first.
+    """Return the IDs of the active jobs that match every field in the selection, oldest first.
 
-    Raises InvalidField for a selection without a field, and NotFound for an unknown zone.
+    Raises InvalidField if the selection is empty, and NotFound if its zone does not exist.
     """
     if not selection.ListFields():
         raise InvalidField("selection", "needs at least one field: an empty one would select all jobs")
@@ -47,7 +47,7 @@ def select_jobs(market: Market, selection: operations_pb.JobSelection) -> list[s
 
 
 def _get_courier_jobs(market: Market, courier_id: str) -> Iterable[job_pb.Job]:
-    """Return the jobs that a courier has or is offered, also in a wave. Without an id, return all jobs."""
+    """Return the jobs assigned or offered to a courier, including in a wave, or all jobs if the ID is empty."""
     jobs = queries.jobs(market).values()
     if not courier_id:
         return jobs
@@ -58,7 +58,7 @@ def _get_courier_jobs(market: Market, courier_id: str) -> Iterable[job_pb.Job]:
 
 
 def _matches(job: job_pb.Job, selection: operations_pb.JobSelection, zones: ZoneSet) -> bool:
-    """Return whether a job matches. The cheap checks come first."""
+    """Return whether a job matches the selection, running the cheapest checks first."""
     if job.state in _NOT_IN_PROGRESS:
         return False
     if selection.states and job.state not in selection.states:
@@ -74,18 +74,18 @@ def _has_text(job: job_pb.Job, text: str) -> bool:
 
 
 def _begins_in(job: job_pb.Job, name: str, zones: ZoneSet) -> bool:
-    """Return whether the pickup of the job lies in the zone."""
+    """Return whether the job's pickup is in the named zone."""
     pickup = job.stops[FIRST].place.position
     return any(zone.name == name for zone in zones.at(pickup.latitude, pickup.longitude))
 
 
 # --- Intervene
 
-# The maximum number of items of a call.
+# The maximum number of items per request.
 MAX_ITEMS = 500
-# The number of items that wait for the log together.
+# The number of items to submit concurrently, so that their events are committed together.
 BATCH_SIZE = 20
-# Only so many results hold their job, so that the response is not too large to send.
+# Only this many results include their job, to keep the response within the message size limit.
 MAX_RESULTS_WITH_JOB = 100
 ADJUST_PAY = transparency_pb.INTERVENTION_KIND_ADJUST_PAY
 REFUND = transparency_pb.INTERVENTION_KIND_REFUND
@@ -104,9 +104,9 @@ _ABOUT_COURIERS = frozenset(
 async def intervene_in_each(
     runtime: MarketRuntime, call: Call[operations_pb.InterveneRequest]
 ) -> operations_pb.InterveneResponse:
-    """Carry out the intervention for each item. A refused item does not stop the others.
+    """Apply the intervention to each item. A rejected item does not affect the others.
 
-    Raises MarketUnavailable if the market stops meanwhile. The same call then continues where this one ended.
+    Raises MarketUnavailable if the market stops partway through. Retrying the request resumes where it left off.
     """
     request = call.request
     if not Market.has_rule(request.kind):
@@ -135,7 +135,7 @@ async def intervene_in_each(
 async def _check_runs(
     runtime: MarketRuntime, call: Call[operations_pb.InterveneRequest], done_ids: Sequence[str]
 ) -> list[str]:
-    """Return what does not fit in the courier's runs with the jobs that a call has pinned, or would pin."""
+    """Return warnings about conflicts in the courier's itineraries caused by the jobs that the request pins."""
     request = call.request
     courier_id = request.assignment.courier_id
     if request.kind not in _PINNING or not done_ids:
@@ -158,7 +158,7 @@ async def _check_runs(
 
 
 def select_items(market: Market, request: operations_pb.InterveneRequest) -> list[str]:
-    """Return the ids of the jobs or couriers. Raise InvalidField unless exactly one field names them."""
+    """Return the target job or courier IDs. Raise InvalidField unless exactly one field specifies the targets."""
     about_couriers = request.kind in _ABOUT_COURIERS
     is_set = {
         "job_ids": bool(request.job_ids),
@@ -171,7 +171,7 @@ def select_items(market: Market, request: operations_pb.InterveneRequest) -> lis
     if request.as_tour:
         if request.kind != transparency_pb.INTERVENTION_KIND_ASSIGN_JOB or not request.job_ids:
             raise InvalidField("as_tour", "is only for INTERVENTION_KIND_ASSIGN_JOB with job_ids")
-        return request.job_ids[:1]  # one command decides about all of them
+        return request.job_ids[:1]  # a single command handles the whole tour
 
     if is_set["courier_ids"]:
         if not about_couriers:
@@ -186,7 +186,7 @@ def select_items(market: Market, request: operations_pb.InterveneRequest) -> lis
 
     jobs = (queries.jobs(market).get(job_id) for job_id in job_ids)
     courier_ids = list(dict.fromkeys(job.courier_id for job in jobs if job is not None and job.courier_id))
-    # These couriers still match afterwards, so a second call would pay or notify the first ones again.
+    # The selection would still match these couriers afterwards, so a second request would pay or notify them again.
     if len(courier_ids) > MAX_ITEMS:
         text = f"has {len(courier_ids)} couriers, and a call takes {MAX_ITEMS}: narrow it, or set courier_ids"
         raise InvalidField("selection", text)
@@ -196,7 +196,7 @@ def select_items(market: Market, request: operations_pb.InterveneRequest) -> lis
 def _refuse_jobs_without_courier(
     market: Market, request: operations_pb.InterveneRequest
 ) -> list[operations_pb.InterventionResult]:
-    """Return a refusal for each named job without a courier, if the intervention applies to couriers."""
+    """Return an error result for each listed job that has no courier, if the intervention targets couriers."""
     if request.kind not in _ABOUT_COURIERS:
         return []
 
@@ -210,7 +210,7 @@ async def _act(
     runtime: MarketRuntime, call: Call[operations_pb.InterveneRequest], item_id: str
 ) -> operations_pb.InterventionResult:
     call_key = build_request_key(call)
-    # Each item has its own idempotency key, so that a repeated call does only what is left.
+    # Each item has its own idempotency key, so that a retry only processes the remaining items.
     item_key = call_key._replace(name=(item_id, *call_key.name))
     kind = call.request.kind
 
@@ -237,7 +237,7 @@ async def _act(
 async def _preview(
     runtime: MarketRuntime, call: Call[operations_pb.InterveneRequest], item_id: str
 ) -> operations_pb.InterventionResult:
-    """Return what the intervention would do now. Changes nothing."""
+    """Describe the effects that the intervention would have on an item, without applying it."""
     language = await load_language(call)
 
     def describe(command: Command) -> operations_pb.InterventionResult:

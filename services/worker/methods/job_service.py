@@ -33,7 +33,7 @@ from services.worker.methods.writes import write
 from services.worker.streams.watches import CourierViews, JobWatches
 from services.worker.views.page_tokens import page_by_sequence
 
-# How many series an operator gets who names no client.
+# The maximum number of series returned when an operator does not specify a client.
 MAX_LISTED_SERIES = 500
 
 
@@ -138,7 +138,7 @@ class JobService:
     async def get_tracking_link(
         self, call: Call[job_service_pb.GetTrackingLinkRequest]
     ) -> job_service_pb.GetTrackingLinkResponse:
-        """Return the secret of the link. The edge puts the address of the page before it."""
+        """Return the tracking link's secret. The edge prepends the page URL."""
         job = await self._runtime.fetch_job(call.request.job_id)
         call.authorize(job.client_id)
         return job_service_pb.GetTrackingLinkResponse(link=derive_link_secret(self._runtime.market, job.job_id))
@@ -183,7 +183,7 @@ class JobService:
                     yield job_service_pb.WatchJobResponse(job=job)
 
     async def _fetch_job_with_courier(self, call: Call[Any]) -> job_pb.Job:
-        """Return the job of a request, with the client's view of its courier. Raises NotFound and NotAllowed."""
+        """Return the requested job, with the client's view of its courier. Raises NotFound or NotAllowed."""
         job = await self._runtime.fetch_job(call.request.job_id, lambda job: self._courier_views.add_to([job]))
         call.authorize_party(_get_parties(job))
         return job
@@ -217,10 +217,10 @@ class JobService:
         return await self._addresses.reverse_geocode(call.request)
 
     async def _submit_for_job(self, call: Call[Any]) -> job_pb.Job:
-        """Submit the request of a call, and return its job as it is right afterwards."""
+        """Submit a request and return the resulting state of its job."""
         return (await write(job_service_pb.ChangeJobResponse, self._runtime, call)).job
 
 
 def _get_parties(job: job_pb.Job) -> dict[Role, str]:
-    """Return the people of a job by role."""
+    """Return the IDs of the parties to a job, by role."""
     return {Role.CLIENT: job.client_id, Role.COURIER: job.courier_id, Role.VENDOR: job.vendor_id}

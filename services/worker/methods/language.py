@@ -11,7 +11,7 @@ from services.calls.call import Call
 
 
 async def load_language(call: Call[Any]) -> Language:
-    """Return the language of a call. Use a thread, because the first call in a language reads its files."""
+    """Return a request's language. Translations load in a thread, because the first use reads them from disk."""
     if call.language == ENGLISH.code:
         return ENGLISH
     return await asyncio.to_thread(CATALOGUE.language, call.language)

@@ -28,21 +28,21 @@ from services.worker.methods.statements import parse_period
 
 log = logging.getLogger(__name__)
 
-# Wall seconds that a call waits for its events to be sealed. Sealing goes on without it.
+# How long a request waits for its events to be sealed, in wall seconds. Sealing continues after a timeout.
 WAIT_LIMIT_S = 8.0
-# The maximum number of events in a receipt, each about 1 kB.
+# The maximum number of events in a receipt. Each takes about 1 kB.
 MAX_RECEIPT_ENTRIES = 2_000
 # The number of events to prove before yielding to the event loop.
 PROOF_BATCH_SIZE = 25
 
 
 class LogService:
-    """Proves what the log holds.
+    """Issues cryptographic proofs of the log's contents.
 
     Args:
-        runtime: The market.
-        dsn: The URL of the database, for the child process.
-        process: Seals events, that is, adds them to the log's Merkle tree.
+        runtime: The market's runtime.
+        dsn: The database URL, for the child process.
+        process: The child process that seals events by adding them to the log's Merkle tree.
     """
 
     def __init__(self, runtime: MarketRuntime, dsn: str, process: WarmProcess) -> None:
@@ -53,7 +53,7 @@ class LogService:
         self._seal_task: asyncio.Task[bool] | None = None
 
     async def stop(self) -> None:
-        """Interrupt the sealing. The next call continues it."""
+        """Cancel any sealing in progress. The next request resumes it."""
         await end_tasks([self._seal_task] if self._seal_task else [])
 
     async def get_checkpoint(self, call: Call[log_pb.GetCheckpointRequest]) -> log_pb.GetCheckpointResponse:
@@ -100,21 +100,21 @@ class LogService:
 
         for event, proof in zip(events, proofs, strict=True):
             leaf, salted = build_leaf(event, chains[event.sequence])
-            if receipt.worker_id in salted:  # an erasure renames the worker on the log first, then in the projections
+            if receipt.worker_id in salted:  # an erasure replaces the worker's ID in the log before the projections
                 salt, pay = salted[receipt.worker_id]
                 receipt.entries.add(leaf=leaf, salt=salt, pay=pay, inclusion=proof)
 
     async def _fetch_root(self, size: int, known_size: int) -> tuple[bytes, list[bytes]]:
-        """Return the root of a tree, and the proof that it extends a smaller one."""
+        """Return the root of the tree with ``size`` leaves, and a consistency proof from ``known_size``."""
         [root], proof = await stored.fetch_hashes(
             self._store, [[range(size)], merkle.consistency_path(known_size, size)]
         )
         return root, proof
 
     async def _wait_until_sealed(self) -> tuple[int, Signer]:
-        """Return the number of events so far, once they are durable and sealed. Raises MarketUnavailable.
+        """Wait until all current events are durable and sealed, and return their count and the signer.
 
-        Sign no later event: a failover can still lose it.
+        Later events must not be signed, because a failover could still lose them. Raises MarketUnavailable on failure.
         """
         size, signer = await self._runtime.read(
             lambda market: (market.sequence, derive_signer(market.market_id, market.secret))
@@ -137,7 +137,7 @@ class LogService:
         try:
             while await self._process.run(stored.seal_in_process, self._dsn, self._runtime.market_id):
                 log.info("sealing the log of market %r: more events follow", self._runtime.market_id)
-        except Exception as error:  # no call may be waiting for the error, and the market must go on
+        except Exception as error:  # no request may be left to receive the error, and the market must keep running
             log.error("the log of market %r could not be sealed: %s", self._runtime.market_id, redact_error(error))
             return False
         return True

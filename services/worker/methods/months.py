@@ -39,7 +39,7 @@ MonthRequest = months_pb.GetMonthRequest | months_pb.ListMonthLinesRequest | mon
 
 
 async def get_month(runtime: MarketRuntime, request: months_pb.GetMonthRequest) -> months_pb.GetMonthResponse:
-    """Return a page of a month's periods. The first page has the totals."""
+    """Return a page of a month's periods. The first page also includes the totals and wages."""
     month = _parse_month(runtime, request.month)
     now_us = runtime.clock.now()
     rows, next_token = await _fetch_page(runtime, month, request, Detail.PERIODS, request.page_size)
@@ -67,7 +67,7 @@ async def get_month(runtime: MarketRuntime, request: months_pb.GetMonthRequest) 
 async def list_lines(
     runtime: MarketRuntime, request: months_pb.ListMonthLinesRequest
 ) -> months_pb.ListMonthLinesResponse:
-    """Return a page of a month's lines."""
+    """Return a page of a month's line items."""
     rows, next_token = await _fetch_page(
         runtime, _parse_month(runtime, request.month), request, Detail.LINES, request.page_size
     )
@@ -81,7 +81,7 @@ async def list_lines(
 async def get_timesheet(
     runtime: MarketRuntime, request: months_pb.GetTimesheetRequest
 ) -> months_pb.GetTimesheetResponse:
-    """Return a courier's shifts of a month."""
+    """Return a courier's shifts for a month."""
     month = _parse_month(runtime, request.month)
     currency = queries.policy(runtime.market).currency_code
     shifts_by_person = await _fetch_timesheets(runtime, month, request.courier_id)
@@ -114,8 +114,8 @@ def _parse_month(runtime: MarketRuntime, name: str) -> Month:
 async def _fetch_page(
     runtime: MarketRuntime, month: Month, request: MonthRequest, detail: Detail, size: int = 0
 ) -> tuple[list[asyncpg.Record], str]:
-    """Return the rows of a page, and the token of the next one. Raise InvalidField for a wrong token."""
-    # The sort key has two numbers: the account, and the position of the row's first entry in the ledger ("place").
+    """Return a page of rows and the next page token. Raise InvalidField if the request's token is invalid."""
+    # The sort key is two numbers: the account, and the ledger position of the row's first entry ("place").
     _, after = decode_cursor(request.page_token, key_lengths={detail.name: 2})
     people = [request.person_id] if request.person_id else []
     size = size or DEFAULT_PAGE_SIZE
@@ -145,7 +145,7 @@ def _to_period(runtime: MarketRuntime, row: asyncpg.Record) -> months_pb.Period:
 
 def _to_line(runtime: MarketRuntime, row: asyncpg.Record) -> months_pb.MonthLine:
     job = job_pb.Job.FromString(row["job"] or b"")
-    # A courier sees the client's reference only while they do the job.
+    # Couriers may only see the client's reference while they are working on the job.
     is_client = row["account"] in (types_pb.ACCOUNT_CLIENT, types_pb.ACCOUNT_CLIENT_CASH)
     job_reference = job.reference if is_client else ""
     is_entry = row["payments"] or row["write_offs"] or row["netted"]
@@ -172,12 +172,12 @@ def _to_line(runtime: MarketRuntime, row: asyncpg.Record) -> months_pb.MonthLine
 CSV_PAGE_SIZE = 1_000
 _WAGE_COLUMNS = ("hours", "gross_wages", "shifts_to_check")
 _SHIFT_COLUMNS = ("start", "end", "break_hours")
-# Spreadsheets run a cell as a formula if it begins with one of these (OWASP, "CSV injection").
+# Spreadsheets evaluate a cell as a formula if it starts with one of these (OWASP, "CSV injection").
 _FORMULA_PREFIXES = ("=", "+", "-", "@")
 
 
 async def export(runtime: MarketRuntime, call: Call[months_pb.ExportMonthRequest]) -> months_pb.ExportMonthResponse:
-    """Return a page of a month's CSV file. The last page ends with the wages."""
+    """Return a page of a month's CSV export. The wage rows come at the end of the last page."""
     request = call.request
     month = _parse_month(runtime, call.request.month)
     detail = Detail.LINES if request.by_job else Detail.PERIODS
@@ -188,7 +188,7 @@ async def export(runtime: MarketRuntime, call: Call[months_pb.ExportMonthRequest
         shifts_by_person = await _fetch_timesheets(runtime, month, request.person_id)
     call.report(*(row["person_id"] for row in rows), *shifts_by_person)
 
-    # The detailed file has a row of wages for each shift. The summary has one for each person.
+    # The detailed export has one wage row per shift, and the summary has one per person.
     wages: list[tuple[months_pb.Shift, months_pb.Wages]] = []
     for person_id, shifts in shifts_by_person.items():
         if request.by_job:
@@ -212,7 +212,7 @@ def _format_csv(
     currency: str,
     zone: tzinfo,
 ) -> str:
-    """Return rows of the file. ``wages``: the first shift and the sums of each row of wages."""
+    """Format one page as CSV. ``wages`` contains the first shift and the totals for each wage row."""
     file = io.StringIO()
     digits = money.get_currency_digits(currency)
     point = "," if request.decimal_comma else "."
@@ -231,7 +231,7 @@ def _format_csv(
     trip_columns = [*LOAD_FIELDS, "distance_metres"] if request.by_job else []
     shift_columns = _SHIFT_COLUMNS if request.by_job else ()
     if not request.page_token:
-        file.write("\N{BYTE ORDER MARK}")  # without it, Excel does not read UTF-8
+        file.write("\N{BYTE ORDER MARK}")  # Excel needs this to detect UTF-8
         writer.writerow(
             (
                 "month",
@@ -265,7 +265,7 @@ def _format_csv(
         settlement = record.settle_sequence or ""
         writer.writerow((month, *person, *details, settlement, currency, *amounts, *no_wages, *trip, *no_shift))
 
-    # A row of wages has a date. Its other details, its settlement and its amounts are empty.
+    # Wage rows have a date, but leave the other detail columns, the settlement and the amounts empty.
     other_details = [""] * (len(detail_columns) - 1)
     no_settlement = ""
     no_amounts = [""] * len(AMOUNTS)
@@ -284,7 +284,7 @@ def _format_csv(
 
 
 def _format_details(record: months_pb.Period | months_pb.MonthLine, zone: tzinfo) -> list[object]:
-    """Return the cells in which the row of a line differs from that of a period."""
+    """Return a row's detail cells, which differ between line items and periods."""
     if isinstance(record, months_pb.MonthLine):
         day = record.time.ToDatetime(zone).date()
         return [
@@ -300,9 +300,9 @@ def _format_details(record: months_pb.Period | months_pb.MonthLine, zone: tzinfo
 
 
 def _escape_cell(value: str) -> str:
-    """Return user input as one line, with an apostrophe before anything that a spreadsheet could run as a formula.
+    """Collapse user input to one line, and prefix anything that a spreadsheet could evaluate with an apostrophe.
 
-    A spreadsheet that expects the other separator can start a new cell after any comma or semicolon in the text, so
+    A spreadsheet that expects the other delimiter may start a new cell after any comma or semicolon in the text, so
     those positions are escaped too.
     """
     escaped = ""
@@ -321,7 +321,7 @@ def _escape_cell(value: str) -> str:
 
 
 async def settle(runtime: MarketRuntime, call: Call[months_pb.SettleMonthRequest]) -> months_pb.SettleMonthResponse:
-    """Settle periods as they were shown. Amounts that the ledger records during the call go to the next period."""
+    """Settle periods as they were shown to the operator. Amounts recorded during the request go to the next period."""
     request = call.request
     month = _parse_month(runtime, call.request.month)
     people = [period.person_id for period in request.periods]
@@ -342,7 +342,7 @@ async def settle(runtime: MarketRuntime, call: Call[months_pb.SettleMonthRequest
 
 
 async def reverse(runtime: MarketRuntime, call: Call[ReverseEntryRequest]) -> ReverseEntryResponse:
-    """Reverse an entry, unless the projections show that it is reversed already."""
+    """Reverse a ledger entry, unless the projections show that it has already been reversed."""
     request = call.request
     call.report(request.person_id)
     async with _lock_settlements(runtime) as pool:
@@ -356,13 +356,13 @@ async def reverse(runtime: MarketRuntime, call: Call[ReverseEntryRequest]) -> Re
 async def correct_shift(
     runtime: MarketRuntime, call: Call[months_pb.CorrectShiftRequest]
 ) -> months_pb.CorrectShiftResponse:
-    """Correct or add a shift. The market checks it against the courier's recorded shifts."""
+    """Correct or add a shift. The market validates it against the courier's recorded shifts."""
     request = call.request
     request_key = build_request_key(call)
     call.report(request.courier_id)
 
-    # Capture the cutoff up to which the recorded shifts are complete. Do so before the query, whose result can lack a
-    # shift that ends during this call.
+    # Determine the time up to which the recorded shifts are complete. This must precede the query, which may miss a
+    # shift that ends during this request.
     courier = queries.couriers(runtime.market).get(request.courier_id)
     if courier and courier.state != COURIER_STATE_OFFLINE:
         until_us = timestamp_us(courier.online_time)
@@ -382,7 +382,7 @@ async def correct_shift(
 
 @asynccontextmanager
 async def _lock_settlements(runtime: MarketRuntime) -> AsyncIterator[asyncpg.Pool]:
-    """Yield the pool once all settlements and corrections are projected. No other call adds one during the block."""
+    """Take the settlement lock, and yield the pool once all earlier settlements and corrections are projected."""
     async with runtime.settlements:
-        await runtime.read(lambda _market: None)  # a cancelled call may have left a settlement that is not durable yet
+        await runtime.read(lambda _market: None)  # a cancelled request may have left an uncommitted settlement
         yield await runtime.current_tables()

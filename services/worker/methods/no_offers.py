@@ -19,12 +19,12 @@ from services.worker.recovery.snapshots import restore_latest
 
 
 class NoOffers:
-    """Computes one explanation at a time, because each uses a core while it replays the log.
+    """Computes explanations one at a time, because each occupies a CPU core while it replays the log.
 
     Args:
-        dsn: The URL of the database.
-        table: The travel times on the market's roads.
-        process: Computes the explanations. Several markets can share it.
+        dsn: The database URL.
+        table: The market's road travel-time table.
+        process: The child process that computes the explanations. It can be shared between markets.
     """
 
     def __init__(self, dsn: str, table: RoadTimes | None, process: WarmProcess) -> None:
@@ -33,7 +33,7 @@ class NoOffers:
         self._process = process
 
     async def explain(self, market_id: str, job_id: str, courier_id: str) -> transparency_pb.ExplainNoOfferResponse:
-        """Return how the courier compared in each round of the job. Raises NotFound."""
+        """Return how the courier fared in each of the job's rounds. Raise NotFound if the job does not exist."""
         try:
             body = await self._process.run(explain_no_offer, self._dsn, market_id, job_id, courier_id, self._table)
         except BrokenExecutor as error:
@@ -59,10 +59,10 @@ async def _explain(dsn: str, market_id: str, job_id: str, courier_id: str, table
 async def _explain_from_log(
     store: LogStore, job_id: str, courier_id: str, table: RoadTimes | None
 ) -> transparency_pb.ExplainNoOfferResponse | None:
-    """Return how the courier compared in each round of the job, or None if the job does not exist.
+    """Return how the courier fared in each of the job's rounds, or None if the job does not exist.
 
-    This replays the log from the event with which the job joined the queue. It keeps only the sequences of the rounds,
-    because a round has data about every courier who moved.
+    The log is replayed from the event that queued the job. Only the rounds' sequence numbers are kept in memory,
+    because each round event contains data on every courier who moved.
     """
     span = await store.pool.fetchrow(query("job_span"), store.market_id, job_id)
     if span is None:
@@ -74,7 +74,7 @@ async def _explain_from_log(
         return reruns.build_response()
     last = await store.length() if span["state"] in lifecycle.WAITING else span["last"]
 
-    # Sequence of the last event before a round was opened -> sequence of the round.
+    # Maps the sequence number of the last event before each round started to that of the round's own event.
     rounds = {}
     async for event in store.read(first - 1):
         if event.sequence > last:
@@ -96,7 +96,7 @@ async def _explain_from_log(
 
 
 async def _find_queue_event(store: LogStore, span: asyncpg.Record) -> int | None:
-    """Return the event with which a job first joined the queue, or None if it never did."""
+    """Return the sequence number of the event that first queued a job, or None if it was never queued."""
     queued_sequence: int | None = span["queued"]
     if queued_sequence is None and span["placed"] is not None:
         event = await store.event(span["placed"])

@@ -43,7 +43,7 @@ TIMELINE_BATCH_SIZE = 20
 async def build_timeline(
     runtime: MarketRuntime, request: lists_pb.GetTimelineRequest, language: Language
 ) -> lists_pb.GetTimelineResponse:
-    """Return a page of a history, the newest event first. Raises NotFound for an unknown job or courier."""
+    """Return a page of a job's or courier's timeline, newest first. Raise NotFound if the ID is unknown."""
     before = decode_number(request.page_token, default=FROM_THE_END)
     size = request.page_size or DEFAULT_PAGE_SIZE
     subject = request.job_id or request.courier_id

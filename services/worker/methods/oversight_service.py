@@ -84,7 +84,7 @@ class OversightService:
         if call.caller.role == Role.REPRESENTATIVE:
             response.announced.ClearField("operator_id")
         upcoming = copy_message(response.announced.policy)
-        fill_in(upcoming)  # as it will be in force
+        fill_in(upcoming)  # as will happen when it takes effect
 
         before = queries.policy_for(self._runtime.market, call.caller.person_id, current)
         after = queries.policy_for(self._runtime.market, call.caller.person_id, upcoming)
@@ -96,7 +96,7 @@ class OversightService:
         return response
 
     async def compare_policy(self, call: Call[oversight_pb.ComparePolicyRequest]) -> oversight_pb.ComparePolicyResponse:
-        """Return how a changed policy differs from the one in force. Raises PolicyError."""
+        """Compare a proposed policy with the one in force. Raise PolicyError if the proposal is invalid."""
         request = call.request
         current = queries.policy(self._runtime.market)
 
@@ -160,7 +160,7 @@ class OversightService:
         )
 
     async def list_attention(self, call: Call[oversight_pb.ListAttentionRequest]) -> oversight_pb.ListAttentionResponse:
-        """Return the items that need an operator's attention now, the most urgent first."""
+        """Return the items that currently need an operator's attention, most urgent first."""
         request = call.request
         steps = Steps()
         items = await self._attention.items(steps, request.kind)
@@ -179,7 +179,7 @@ class OversightService:
         return oversight_pb.OpenReviewResponse(review=await submit_for_review(self._runtime, call))
 
     async def claim_review(self, call: Call[oversight_pb.ClaimReviewRequest]) -> oversight_pb.ClaimReviewResponse:
-        """Return the review with its evidence: the contested decision, explained."""
+        """Claim a review and return it with its evidence, which is the explanation of the contested decision."""
         runtime = self._runtime
         request = call.request
         conflicts = await find_conflicts(runtime, request.reviewer_id, request.review_id)

@@ -18,9 +18,9 @@ from services.worker.views.attention_sources import OverviewSources
 from services.worker.views.overview_stream import PUBLIC, OverviewStream
 from services.worker.views.time_travel import PastOverviews
 
-# Wall seconds between two checks of a person's activity.
+# The polling interval for a person's activity, in wall seconds.
 POLL_EVERY_S = 1.0
-# The maximum wall seconds between two responses.
+# The heartbeat interval: the maximum time between responses, in wall seconds.
 RESPOND_EVERY_S = 5.0
 
 
@@ -92,7 +92,7 @@ class PageService:
                 await asyncio.sleep(POLL_EVERY_S)
 
     def _get_activity(self, person_id: str) -> Hashable:
-        """Return a value that changes whenever the work, the pay or the ratings of a courier change."""
+        """Return a value that changes whenever a courier's work, pay or ratings change."""
         record = self._runtime.measures.records.couriers.get(person_id)
         if record is None:
             return None

@@ -43,7 +43,7 @@ class PayService:
         return response
 
     async def get_statement(self, call: Call[pay_pb.GetStatementRequest]) -> pay_pb.GetStatementResponse:
-        # Use a thread, because the first call lists the time zones of the machine.
+        # Use a thread, because the first call scans the system's time zone database.
         start, end = await asyncio.to_thread(parse_period, call.request, queries.time_zone(self._runtime.market))
         work = await self._fetch_work_records(call.request, start, end)
         response = build_statement(work, self._runtime.measures.records.policy.currency)
@@ -71,7 +71,7 @@ class PayService:
     async def _fetch_work_records(
         self, request: pay_pb.GetStatementRequest, start: int | None, end: int | None
     ) -> WorkRecords:
-        """Read a worker's records of a period, or of one job, from the projections."""
+        """Fetch a worker's records for a period, or for one job, from the projections."""
         until = min(end if end is not None else MAX_TIME_US, self._runtime.clock.now())
         pool = await self._runtime.current_tables()
         market_id = self._runtime.market_id
@@ -101,7 +101,7 @@ class PayService:
     async def _fetch_job_parts(
         self, courier_id: str, since_us: int, until_us: int, paid_ids: list[str]
     ) -> list[job_pb.Job]:
-        """Return a courier's parts of the jobs that they held in a period, and of the jobs in ``paid_ids``."""
+        """Return the courier's own part of each job that was assigned to them in a period or is in ``paid_ids``."""
         pool = await self._runtime.current_tables()
         market_id = self._runtime.market_id
         jobs = await lookups.list_courier_jobs(pool, market_id, courier_id, since_us, until_us, paid_ids)
@@ -139,6 +139,6 @@ class PayService:
         request_key = build_request_key(call)
         sequence = await self._runtime.submit(command, lambda market: market.get_request_sequence(request_key))
 
-        # Respond from the event of the first call, so that a repeated request gets the same response.
+        # Build the response from the original event, so that a retry receives the same response.
         event = await self._runtime.database.store.event(sequence)
         return pay_pb.AddTipResponse(line=build_tip_line(event), job=event.tip_added.job)

@@ -22,12 +22,12 @@ from services.worker.host.memory import Memory
 from services.worker.recovery.snapshots import restore_before_time
 
 PERIOD_US = 30 * DAY_US
-# The market time for which couriers share one preview of the announced policy.
+# How long the couriers' shared preview of the announced policy is cached, in market time.
 CACHE_US = 3600 * SECOND
 
 
 class PolicyPreviews:
-    """Computes a market's previews. The cache is in ``memory``, so that an erasure or a reload drops it."""
+    """Computes a market's policy previews. The cache is in ``memory``, so that an erasure or a reload clears it."""
 
     def __init__(self, runtime: MarketRuntime, memory: Callable[[], Memory], dsn: str) -> None:
         self._runtime = runtime
@@ -37,7 +37,7 @@ class PolicyPreviews:
         self._running: set[asyncio.Task[PolicyPreview]] = set()
 
     async def compute(self, proposed: Policy) -> PolicyPreview:
-        """Return what the last 30 days would have paid. Raises PolicyError or MarketUnavailable."""
+        """Reprice the last 30 days of work under a proposed policy. Raises PolicyError or MarketUnavailable."""
         current = await self._runtime.read(queries.policy)
         if not await asyncio.to_thread(changes_prices, current, proposed):
             return PolicyPreview(unevaluated_parameters=await asyncio.to_thread(list_unevaluated, current, proposed))
@@ -51,7 +51,7 @@ class PolicyPreviews:
             raise MarketUnavailable("PREVIEW_FAILED", "the preview could not be computed: try again") from error
 
     async def preview_courier(self, courier_id: str) -> PreviewMyPayResponse:
-        """Return what the announced policy means for a courier's pay. Raises MarketUnavailable."""
+        """Return how the announced policy would affect a courier's pay. Raises MarketUnavailable on failure."""
         announced = await self._runtime.read(queries.announced_policy)
         if announced is None:
             return PreviewMyPayResponse()
@@ -67,7 +67,7 @@ class PolicyPreviews:
             self._running.add(task)
             task.add_done_callback(self._running.discard)
 
-        # Unlike awaiting the task, this leaves it running for the other couriers if this one gives up.
+        # Unlike a direct await, this keeps the task running for other couriers if this request is cancelled.
         await asyncio.wait([task])
         if task.cancelled():
             raise MarketUnavailable("PREVIEW_FAILED", "the server stopped during the preview: try again")
@@ -85,7 +85,7 @@ class PolicyPreviews:
 
 
 def reprice_log(dsn: str, market_id: str, current: Policy, proposed: Policy, start_us: int) -> PolicyPreview:
-    """Reprice the work since a market time. Runs in a separate process."""
+    """Reprice the work done since ``start_us`` (market time). Runs in a separate process."""
     with rare_collections():
         return asyncio.run(_reprice_log(dsn, market_id, current, proposed, start_us))
 

@@ -31,7 +31,7 @@ class RatingService:
             hidden = queries.hidden_rating(market, request.job_id)
             return None if hidden is None else rating_pb.RateJobResponse(rating=hidden)
 
-        # A rating that is still hidden is the caller's: this call has released that of the other side.
+        # Any rating that is still hidden must be the caller's, because this request releases the other party's.
         response = await self._runtime.submit(build_command(self._runtime, call), view)
         if response is not None:
             return response
@@ -90,14 +90,14 @@ class RatingService:
             response.contest_by_time.CopyFrom(timestamp(account.contest_by_us))
             response.decision_id = account.decision_id
             response.change.CopyFrom(account.change)
-            response.change.person_id = call.request.person_id  # not the pseudonym of an erasure
+            response.change.person_id = call.request.person_id  # the record may contain a pseudonym after an erasure
             return response
 
         return await self._runtime.read(view)
 
 
 def _redact_for_rater(rating: rating_pb.Rating) -> rating_pb.Rating:
-    """Return a rating as its author may see it: without its effect on the rated person's score."""
+    """Return a copy of a rating for its author, without its effect on the rated person's score."""
     copy = copy_message(rating)
     for field in ("score_before", "score_after", "decision_id", "release_time"):
         copy.ClearField(field)
@@ -105,9 +105,9 @@ def _redact_for_rater(rating: rating_pb.Rating) -> rating_pb.Rating:
 
 
 def _redact_for_rated_person(rating: rating_pb.Rating) -> rating_pb.Rating:
-    """Return a rating as the rated person may see it.
+    """Return a copy of a rating that is safe to show to the rated person.
 
-    Couriers do not see the client's id. The job id is enough to contest the rating.
+    The client's ID is hidden from couriers, who only need the job ID to contest the rating.
     """
     copy = copy_message(rating)
     if copy.rater == job_pb.ACTOR_CLIENT:

@@ -21,12 +21,12 @@ from services.calls.call import Call
 from services.runtime.warm_process import run_in_child
 from services.worker.host.market_runtime import MarketRuntime
 
-# The present notice describes the offers of at least this time, from the first day of a month on.
+# The current notice covers offers from at least this far back, extended to the start of that month.
 MIN_NOTICE_PERIOD_US = 14 * DAY_US
 
 
 class Reports:
-    """Drafts documents. All couriers share the notice for an hour, or until the policy or its announcement changes."""
+    """Drafts reports. The couriers' notice is cached for up to an hour, until a policy is changed or announced."""
 
     def __init__(self, runtime: MarketRuntime, dsn: str) -> None:
         self._runtime = runtime
@@ -35,12 +35,12 @@ class Reports:
         self._notices: dict[tuple[str, str], bytes] = {}
 
     async def get(self, call: Call[transparency_pb.GetReportRequest]) -> transparency_pb.GetReportResponse:
-        """Return the document as the caller's role may read it. Raises InvalidField, NotAllowed and WrongState."""
+        """Return a report in the version for the caller's role. Raises InvalidField, NotAllowed or WrongState."""
         market = self._runtime.market
         request = _parse_request(call, queries.time_zone(market), market.time_us)
         variant = (value_name(transparency_pb.ReportFormat, call.request.format), call.language)
 
-        rules = await self._runtime.read(_get_policy_edition)  # the log is now durable
+        rules = await self._runtime.read(_get_policy_edition)  # also waits until the log is durable
         edition = rules, self._runtime.clock.now() // HOUR_US
         if edition != self._edition:
             self._edition = edition
@@ -87,8 +87,8 @@ def _parse_request(call: Call[transparency_pb.GetReportRequest], zone: tzinfo, l
 
 
 def draft_in_process(dsn: str, market_id: str, request: Request, form: str, language: str) -> bytes:
-    """Return the serialised response. Runs in a separate process."""
-    # The server itself does not load the libraries that write documents.
+    """Draft a report and return the serialised response. Runs in a separate process."""
+    # Imported here so that the server process does not load the document libraries.
     from services.backoffice.reports import files
     from services.backoffice.reports.evidence import Collector
     from services.backoffice.reports.reading import read_needed_events

@@ -20,7 +20,7 @@ from services.worker.views.page_tokens import TimeKey, page_by_sequence, page_by
 
 
 def hide_opinions(review: transparency_pb.Review) -> transparency_pb.Review:
-    """Return a copy of a review, without its opinions until it is decided, so that reviewers judge independently."""
+    """Return a copy of a review, hiding its opinions until it is decided so that reviewers judge independently."""
     copy = copy_message(review)
     if not copy.HasField("decide_time"):
         del copy.opinions[:]
@@ -30,7 +30,7 @@ def hide_opinions(review: transparency_pb.Review) -> transparency_pb.Review:
 async def list_waiting_reviews(
     runtime: MarketRuntime, request: oversight_pb.ListReviewsRequest
 ) -> oversight_pb.ListReviewsResponse:
-    """Return a page of the reviews that wait for a human, the most urgent first."""
+    """Return a page of the reviews awaiting a decision, most urgent first."""
 
     def sort_key(review: transparency_pb.Review) -> TimeKey:
         return timestamp_us(review.answer_by_time), review.review_id
@@ -46,22 +46,22 @@ async def list_waiting_reviews(
 async def list_decided_reviews(
     runtime: MarketRuntime, request: oversight_pb.ListReviewsRequest
 ) -> oversight_pb.ListReviewsResponse:
-    """Return a page of the reviews that are decided, the newest first."""
+    """Return a page of decided reviews, newest first."""
     read_rows = partial(lookups.list_reviews, await runtime.current_tables(), runtime.market_id)
     reviews, next_page = await page_by_sequence(read_rows, request.page_size, request.page_token)
     return oversight_pb.ListReviewsResponse(reviews=reviews, next_page_token=next_page)
 
 
 async def find_conflicts(runtime: MarketRuntime, reviewer_id: str, review_id: str) -> frozenset[str]:
-    """Return the ids of open reviews that concern the reviewer, who therefore must not decide them.
+    """Return the IDs of the open reviews in which the reviewer has a conflict of interest.
 
     Args:
-        runtime: The market.
-        reviewer_id: The reviewer.
-        review_id: Check only this review. If empty, check all open reviews.
+        runtime: The market's runtime.
+        reviewer_id: The reviewer's ID.
+        review_id: The review to check. If empty, all open reviews are checked.
 
     Raises:
-        NotYours: The reviewer has erased their data, so nobody can know which reviews concern them.
+        NotYours: The reviewer has erased their data, so their conflicts can no longer be determined.
     """
     if await runtime.find_erased([reviewer_id]):
         text = (
@@ -79,7 +79,7 @@ async def find_conflicts(runtime: MarketRuntime, reviewer_id: str, review_id: st
 async def submit_for_review(
     runtime: MarketRuntime, call: Call[Any], conflicts: frozenset[str] = frozenset()
 ) -> transparency_pb.Review:
-    """Submit a request about a review, and return the review. ``conflicts``: as in Command."""
+    """Submit a review command and return the review. ``conflicts`` is passed on as ``Command.conflicts``."""
     command = replace(build_command(runtime, call), conflicts=conflicts)
 
     def view(market: Market) -> tuple[str, transparency_pb.Review | None]:
@@ -88,7 +88,7 @@ async def submit_for_review(
         return review_id, None if open_review is None else hide_opinions(open_review)
 
     review_id, review = await runtime.submit(command, view)
-    if review is None:  # a decided review is only in the projections
+    if review is None:  # decided reviews exist only in the projections
         review = await lookups.get_review(await runtime.current_tables(), runtime.market_id, review_id)
     if review is None:
         raise NotFound("review", review_id)

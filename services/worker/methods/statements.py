@@ -35,11 +35,11 @@ NO_TIME = timedelta()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorkRecords:
-    """A worker's records of a period.
+    """A worker's records for a period.
 
     Attributes:
         jobs: The worker's own part of each job.
-        phases: The time by phase.
+        phases: The time spent in each phase.
     """
 
     lines: Sequence[PayLine]
@@ -51,9 +51,9 @@ class WorkRecords:
 
 
 def build_statement(work: WorkRecords, default_currency: str) -> pay_pb.GetStatementResponse:
-    """Return the statement. Its lines are those of the ledger, and its totals are their sums.
+    """Build a statement whose lines come directly from the ledger, and whose totals are the sums of those lines.
 
-    ``default_currency``: the currency of a statement without lines.
+    ``default_currency`` is used if the statement has no lines.
     """
     currency = work.lines[-1].currency_code if work.lines else default_currency
     total = sum(line.minor_units for line in work.lines)
@@ -85,7 +85,7 @@ def build_statement(work: WorkRecords, default_currency: str) -> pay_pb.GetState
 
 
 def build_handover_part(event: events_pb.Event) -> job_pb.Job:
-    """Return the part of a job that ends with a ``job_handed_over`` event. It stays picked up, and has an end time."""
+    """Return the part of a job up to a ``job_handed_over`` event, still in the picked-up state but with an end time."""
     job = copy_message(event.job_handed_over.job)
     get_route(job)[find_last_handover(job)].ClearField("handover_time")
 
@@ -97,9 +97,9 @@ def build_handover_part(event: events_pb.Event) -> job_pb.Job:
 
 
 def compute_phases(job: job_pb.Job) -> dict[int, timedelta]:
-    """Return the time of one job by phase, from its acceptance to its end.
+    """Return the time spent in each phase of a job, from acceptance to its end.
 
-    If the job has no arrival time, the courier arrived at the time of the pickup.
+    If no arrival was recorded, the courier is assumed to have arrived at the pickup time.
     """
     times = [time.ToDatetime() if time else None for time in _get_times(job).values()]
     accepted, arrived, picked_up, ended = times
@@ -113,7 +113,7 @@ def compute_phases(job: job_pb.Job) -> dict[int, timedelta]:
 
 
 def _get_times(job: job_pb.Job) -> dict[str, Any]:
-    """Return the timestamps of a job in order, by their names in StatementTask. Absent ones are None."""
+    """Return a job's timestamps in chronological order, keyed by StatementTask field name. Unset ones are None."""
     fields: dict[str, tuple[Any, str]] = {
         "accept_time": (job, "assign_time"),
         "arrive_time": (job.stops[FIRST], "arrive_time"),
@@ -126,7 +126,7 @@ def _get_times(job: job_pb.Job) -> dict[str, Any]:
 
 
 def to_statement_line(line: PayLine) -> pay_pb.StatementLine:
-    """Return a pay line or a transfer as a message."""
+    """Convert a pay line or a transfer to a StatementLine message."""
     message = pay_pb.StatementLine(
         job_id=line.job_id,
         review_id=line.review_id,
@@ -142,7 +142,7 @@ def to_statement_line(line: PayLine) -> pay_pb.StatementLine:
 
 
 def build_tip_line(event: events_pb.Event) -> pay_pb.StatementLine:
-    """Return the courier's line of the statement for a ``tip_added`` event."""
+    """Return the courier's statement line for a ``tip_added`` event."""
     body = event.tip_added
     leg = next(leg for leg in body.postings.legs if leg.account in WORKERS)
     return pay_pb.StatementLine(
@@ -163,7 +163,7 @@ def _build_tasks(work: WorkRecords) -> list[pay_pb.StatementTask]:
         earned[line.job_id, review_id] += line.minor_units
 
     job_tasks = [_build_job_task(job, earned.pop((job.job_id, ""), 0)) for job in work.jobs]
-    # Pay that is left belongs to jobs that the courier did not work on, such as a reservation that was cancelled late.
+    # Any remaining pay is for jobs that the courier did not work on, such as a reservation that was cancelled late.
     compensations = [
         pay_pb.StatementTask(job_id=job_id, outcome="compensated", earned_minor_units=saturate(amount))
         for (job_id, _), amount in earned.items()
@@ -197,7 +197,7 @@ def _build_review_task(opinion: Opinion, earned: int) -> pay_pb.StatementTask:
 
 
 def _compute_hourly_rate(minor_units: int, spent: timedelta) -> int:
-    """Return the minor units for each hour, rounded half up; 0 if ``spent`` is 0."""
+    """Return the rate in minor units per hour, rounded half up, or 0 if ``spent`` is zero."""
     microseconds = spent // timedelta(microseconds=1)
     if not microseconds:
         return 0
@@ -208,7 +208,7 @@ def _to_money(minor_units: int, currency: str) -> types_pb.Money:
     return types_pb.Money(minor_units=saturate(minor_units), currency_code=currency)
 
 
-# --- The period
+# --- Period parsing
 
 # The end of the year 9999, in microseconds since the Unix epoch.
 MAX_TIME_US = 253_402_300_800_000_000
@@ -217,7 +217,7 @@ MAX_TIME_US = 253_402_300_800_000_000
 def parse_period(
     request: pay_pb.GetStatementRequest | GetReceiptRequest, market_zone: tzinfo
 ) -> tuple[int | None, int | None]:
-    """Return the start and the end in microseconds, None if the period is open. Raises InvalidField."""
+    """Return the period's start and end in microseconds, with None for an open end. Raises InvalidField if invalid."""
     if request.HasField("period"):
         if request.HasField("start_time") or request.HasField("end_time"):
             raise InvalidField("period", "give either a period, or start_time and end_time")
@@ -228,7 +228,7 @@ def parse_period(
 def parse_bounds(
     request: pay_pb.GetStatementRequest | pay_pb.GetAccountRequest | GetReceiptRequest,
 ) -> tuple[int | None, int | None]:
-    """Return start_time and end_time in microseconds, None for each that is absent. Raises InvalidField."""
+    """Return start_time and end_time in microseconds, with None for an unset field. Raises InvalidField if invalid."""
     start = timestamp_us(request.start_time) if request.HasField("start_time") else None
     end = timestamp_us(request.end_time) if request.HasField("end_time") else None
 
@@ -241,7 +241,7 @@ def parse_bounds(
 
 
 def _parse_calendar_period(period: pay_pb.CalendarPeriod, market_zone: tzinfo) -> tuple[int, int]:
-    """Return the local midnights that bound a day, week or month, in microseconds, with daylight saving time."""
+    """Return the local midnights that bound a day, week or month, in microseconds, allowing for daylight saving."""
     try:
         day = date.fromisoformat(period.date)
     except ValueError as error:

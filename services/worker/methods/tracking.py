@@ -38,17 +38,17 @@ from services.worker.methods.availability import AvailabilityByArea, Forecast
 from services.worker.methods.language import load_language
 from services.worker.streams.watches import CourierViews
 
-# How long a link works after the end of its job, in market time.
+# How long a link remains valid after its job ends, in market time.
 LINK_LIFETIME_US = DAY_US
 KEY_BYTES = 12
-# What a rider sees of a job's money. The courier's pay is missing.
+# The money fields that a rider may see, which exclude the courier's pay.
 _RIDER_MONEY_MASK = FieldMask(
     paths=["fare_minor_units", "expenses_minor_units", "tip_minor_units", "refunded_minor_units"]
 )
 
 
 def derive_link_secret(market: Market, job_id: str) -> str:
-    """Return the secret of a job's link. It follows from the market's secret, so nothing is stored."""
+    """Derive the secret for a job's tracking link from the market's secret, so that nothing needs to be stored."""
     return build_link_secret(job_id, market.derive_key("tracking link", job_id)[:KEY_BYTES])
 
 
@@ -59,11 +59,11 @@ class Tracker:
         self._availability = availability
 
     async def track(self, request: tracking_pb.TrackingRequest, language: Language = ENGLISH) -> tracking_pb.Tracking:
-        """Return the job of a link, after the rating if the request has one.
+        """Return the tracking view of a link's job, first submitting the rating if the request contains one.
 
         Raises:
-            NotFound: The link is wrong or has expired.
-            WrongState: The market refuses the rating.
+            NotFound: The link is invalid or has expired.
+            WrongState: The market rejects the rating.
         """
         runtime = self._runtime
         job_id = parse_link_job_id(request.secret)
@@ -71,7 +71,7 @@ class Tracker:
         if not hmac.compare_digest(request.secret.encode(), secret.encode()):
             raise _not_found_error()
 
-        # The link of a delivery that was taken back shows its new job.
+        # If a delivery was reversed, its link shows the replacement job.
         while True:
             past = await runtime.fetch_past_job(job_id)
             job = queries.jobs(runtime.market).get(job_id) if past is None else past.job
@@ -86,7 +86,7 @@ class Tracker:
             job_id=job_id,
             rater=job_pb.ACTOR_CLIENT,
             rater_id=job.client_id,
-            stars=request.stars or 5,  # without stars, the market only says whether it would accept a rating
+            stars=request.stars or 5,  # a placeholder, used only to check whether a rating would be accepted
             comment=request.comment,
         )
         command = Command(rating, past=past)
@@ -102,7 +102,7 @@ class Tracker:
         return await runtime.read(view)
 
     async def respond(self, call: Call[tracking_pb.TrackingRequest]) -> tracking_pb.Tracking:
-        """Return the job of a link in the language of a call."""
+        """Handle a tracking request in the caller's language."""
         return await self.track(call.request, await load_language(call))
 
     def _build_tracking(self, market: Market, job: job_pb.Job) -> tracking_pb.Tracking:
@@ -160,7 +160,7 @@ class Tracker:
 
 
 def _not_found_error() -> NotFound:
-    """Return the one error for wrong and expired links, which says nothing about the job."""
+    """Return the same error for invalid and expired links, so that it reveals nothing about the job."""
     return NotFound("link", "", "this link has expired or is not complete")
 
 
@@ -177,7 +177,7 @@ def _is_accepted(market: Market, command: commands.Command, now_us: int) -> bool
 
 
 def _does_rider_pay(job: job_pb.Job, client_name: str) -> bool:
-    """Return whether the holder of a ride's link pays for it. A clinic's or a hotel's price is not their business."""
+    """Return whether the rider pays for the ride. Riders must not see the price that a clinic or hotel pays."""
     has_paid_fare = 0 < compute_fare_paid(job) == job.fare.total.minor_units
     return has_paid_fare or job.stops[FIRST].details.contact_name in ("", client_name)
 
@@ -192,7 +192,7 @@ def _add_bill(tracking: tracking_pb.Tracking, job: job_pb.Job) -> None:
 def _add_pickup(
     tracking: tracking_pb.Tracking, job: job_pb.Job, courier: job_pb.JobCourier | None, forecast: Forecast, now_us: int
 ) -> None:
-    """Add where a rider waits, and when the car comes: the ETA, the forecast, or a due time in the future."""
+    """Add a ride's pickup place and time, using the courier's ETA, the forecast or a future due time, in that order."""
     tracking.pickup.CopyFrom(job.stops[FIRST].place)
     if job.state == lifecycle.AT_PICKUP:
         return
@@ -209,7 +209,7 @@ def _add_pickup(
 
 
 def _find_eta_us(job: job_pb.Job, stop: job_pb.JobStop, courier: job_pb.JobCourier) -> int:
-    """Return when the courier is expected at an open stop after the pickup, or 0 if that is unknown."""
+    """Return the courier's ETA at an open stop after the pickup, or 0 if it is unknown."""
     times = reversed([*courier.expected_stop_times, courier.expected_dropoff_time])
     for open_stop, time in zip(reversed(open_stops(job)), times, strict=False):
         if open_stop == stop:
@@ -218,13 +218,13 @@ def _find_eta_us(job: job_pb.Job, stop: job_pb.JobStop, courier: job_pb.JobCouri
 
 
 def _add_times(tracking: tracking_pb.Tracking, job: job_pb.Job, forecast: Forecast, eta_us: int, now_us: int) -> None:
-    """Add the expected arrival and its range: the courier's ETA, or else the job's estimate if it is in the future."""
+    """Add the arrival time and its range, using the courier's ETA or, failing that, an estimate that has not passed."""
     arrival = forecast.arrival or job_pb.ArrivalEstimate()
     median_us = timestamp_us(arrival.median_time)
     share = 1.0
     if eta_us:
         expected_us = max(eta_us, now_us)
-        # The range of the job's estimate shrinks in proportion to the time that is left.
+        # The estimate's range shrinks in proportion to the remaining time.
         start_us = max(timestamp_us(job.place_time), timestamp_us(job.queue_time))
         total_us = max(median_us - start_us, 1)
         share = min((expected_us - now_us) / total_us, 1)

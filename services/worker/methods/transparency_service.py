@@ -43,18 +43,18 @@ from services.worker.privacy.erasures import Erasures
 from services.worker.privacy.export import export
 from services.worker.views.page_tokens import DEFAULT_PAGE_SIZE, decode_token, encode_token, invalid_token_error
 
-# Kinds of reviews that a rule opens. They do not count as a contest of the decision.
+# The review kinds that are opened automatically by a rule. These do not count as contesting the decision.
 OPENED_BY_RULES = (transparency_pb.REVIEW_KIND_STANDING, transparency_pb.REVIEW_KIND_PROGRESS)
 
 # The number of decisions to explain before yielding to the event loop. Each takes about 0.1 ms.
 EXPLAIN_BATCH_SIZE = 20
 
-# A word of a sentence, which may be the id of a job.
+# Matches a word in a sentence that could be a job ID.
 _WORD = re.compile(r"[\w-]+")
 
 
 class TransparencyService:
-    """Shows people how the market treats them. ``dsn`` is the URL of the database, for child processes."""
+    """Shows people how the market treats them. ``dsn`` is the database URL, for child processes."""
 
     def __init__(
         self,
@@ -115,7 +115,7 @@ class TransparencyService:
         decision = self._explain(row, await load_language(call))
         await self._add_job_numbers([decision], [row])
 
-        # Operators assign couriers by hand, so they may see the other candidates of an offer.
+        # Operators assign couriers manually, so they may see an offer's other candidates.
         as_operator = call.caller.role == Role.OPERATOR and row.person_id != call.caller.person_id
         if not (as_operator and decision.HasField("offer")):
             decision = redact_decision_for_person(decision)
@@ -168,7 +168,7 @@ class TransparencyService:
     async def erase_my_data(
         self, call: Call[transparency_pb.EraseMyDataRequest]
     ) -> transparency_pb.EraseMyDataResponse:
-        """Erase the person. A repeated request gets the same response, until the person has new data."""
+        """Erase the person's data. Retries return the same response until the person has new data."""
         check_recent_sign_in(call.caller)
         erasure = await self._erasures.erase(build_request_key(call), call.request.person_id)
         return transparency_pb.EraseMyDataResponse(
@@ -258,7 +258,7 @@ class TransparencyService:
         return await self._reports.get(call)
 
     async def _find_own_decision(self, decision_id: str, person_id: str) -> lookups.FoundDecision | None:
-        """Return a decision about a person, or None. From before an erasure, only changes of standing are found."""
+        """Return a decision about a person, or None. Of their pre-erasure decisions, only standing changes match."""
         pool = await self._runtime.current_tables()
         market_id = self._runtime.market_id
         for name in (person_id, *queries.former_names(self._runtime.market, person_id)):
@@ -273,7 +273,7 @@ class TransparencyService:
     async def _add_job_numbers(
         self, decisions: Sequence[transparency_pb.Decision], rows: list[lookups.FoundDecision]
     ) -> None:
-        """Replace job ids by job numbers in the decisions, in place. ``rows`` has the events of the decisions."""
+        """Modify the decisions to show job numbers instead of job IDs. ``rows`` contains the decisions' events."""
         job_ids = {decision.job_id for decision in decisions} | {
             job_id for row in rows for job_id in get_event_job_ids(row.event)
         }
@@ -288,12 +288,12 @@ class TransparencyService:
 
 
 def _decode_decision_cursor(token: str) -> lookups.DecisionCursor:
-    """Return the cursor in a page token, or the newest one for an empty token. Raises InvalidField."""
+    """Decode a page token into a cursor, or raise InvalidField. An empty token starts at the newest decision."""
     if not token:
         return lookups.NEWEST
 
     sequence, kind, decision_id = decode_token(token, int, int, str)
-    # The parts must fit PostgreSQL's smallint and text.
+    # The values must be valid for PostgreSQL's smallint and text types.
     if kind >= 2**15 or not decision_id or "\0" in decision_id:
         raise invalid_token_error()
     return lookups.DecisionCursor(sequence, kind, decision_id)

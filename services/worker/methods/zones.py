@@ -20,7 +20,7 @@ MAX_CHANGES = 50
 
 
 async def fetch_zones(runtime: MarketRuntime, version: int) -> oversight_pb.GetZonesResponse:
-    """Return a version of the zones; 0 stands for the one in force. Raises NotFound."""
+    """Return a version of the zones, or the current one if ``version`` is 0. Raise NotFound for an unknown version."""
 
     def view(market: Market) -> oversight_pb.GetZonesResponse:
         return oversight_pb.GetZonesResponse(
@@ -46,10 +46,10 @@ async def fetch_zones(runtime: MarketRuntime, version: int) -> oversight_pb.GetZ
 
 
 async def preview_zones(runtime: MarketRuntime, zones: ZoneSet) -> oversight_pb.SetZonesResponse:
-    """Return the response to a request that only checks zones."""
+    """Build the response to a validate-only request, describing what the new zones would change."""
     current_zones, version = await runtime.read(lambda market: (queries.zones(market), queries.zones_version(market)))
 
-    # In a thread, because thousands of zones take some time.
+    # Use a thread, because comparing thousands of zones is slow.
     sentences = await asyncio.to_thread(describe_zone_changes, current_zones, zones)
     if len(sentences) > MAX_CHANGES:
         sentences = [*sentences[:MAX_CHANGES], f"and {len(sentences) - MAX_CHANGES} more changes"]
@@ -59,15 +59,15 @@ async def preview_zones(runtime: MarketRuntime, zones: ZoneSet) -> oversight_pb.
     )
 
 
-# The longest document, in characters, that is read in this process. That takes a few milliseconds.
+# The longest document to parse in this process, in characters. Parsing one of this size takes a few milliseconds.
 MAX_INLINE_LENGTH = 20_000
-# Time limit for reading a document in the other process, in wall seconds. Other SetZones calls wait meanwhile, for at
-# most 10 s.
+# The timeout for parsing a document in the child process, in wall seconds. Meanwhile, other SetZones requests wait for
+# up to 10 s.
 READ_LIMIT_S = 8.0
 
 
 class ZoneReader:
-    """Reads zone documents. A large one would block the event loop for too long."""
+    """Parses zone documents, using a child process for large ones so that they do not block the event loop."""
 
     def __init__(self, limit_s: float = READ_LIMIT_S) -> None:
         self._limit_s = limit_s
@@ -77,13 +77,13 @@ class ZoneReader:
         self._process.close()
 
     async def read(self, text: str) -> ZoneSet:
-        """Read a GeoJSON document, and cache the result for the command that sets it.
+        """Parse a GeoJSON document, and cache the result for the command that sets the zones.
 
-        A separate process reads long documents, and invalid ones, because repairs take time.
+        Long documents are parsed in a child process, as are invalid ones, because repairing them is slow.
 
         Raises:
-            ZonesInvalid: The document has violations, or takes too long to read.
-            MarketUnavailable: The process has died.
+            ZonesInvalid: The document fails validation, or takes too long to parse.
+            MarketUnavailable: The child process died.
         """
         try:
             if len(text) <= MAX_INLINE_LENGTH:

@@ -1,4 +1,4 @@
-"""Collect a courier's positions and offers for a data export, reading the event log as no projection stores them."""
+"""Collect a courier's positions and offers for a data export from the event log, since no projection stores them."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ Row = dict[str, Any]
 
 @dataclass(slots=True, kw_only=True)
 class CourierTrail:
-    """Writes the positions, the offers and the work log of one courier as JSON Lines.
+    """Writes one courier's positions, offers and work log as JSON Lines.
 
-    Call ``add`` with the events in the order of the log, then ``finish``.
+    Call ``add`` with the events in log order, then call ``finish``.
 
     Attributes:
-        dropoffs: The drop-off of each job that the courier completed, in degrees.
-        last_dropoff: The latest drop-off, until the next position is written.
+        dropoffs: The drop-off coordinates of the courier's jobs, in degrees, by job ID.
+        last_dropoff: The latest drop-off, which is cleared once the next position has been written.
         number: The courier's number.
         latitude_e7: The latitude of the courier's last position.
-        longitude_e7: Its longitude.
-        open_offers: The rows of offers without an answer, by id.
+        longitude_e7: The longitude of the courier's last position.
+        open_offers: The rows for unanswered offers, by offer ID.
     """
 
     person_id: str
@@ -50,7 +50,7 @@ class CourierTrail:
     open_offers: dict[str, Row] = field(default_factory=dict)
 
     def add(self, bodies: Sequence[bytes]) -> None:
-        """Read encoded events. Ignore events that do not concern the courier."""
+        """Process serialised events, ignoring those that do not concern the courier."""
         for body in bodies:
             self._add_event(events_pb.Event.FromString(body))
 
@@ -88,7 +88,7 @@ class CourierTrail:
                 self._write(self.offers, row)
 
     def _add_round(self, event: events_pb.Event) -> None:
-        """Add the courier's movement in a round, if there is one."""
+        """Write the courier's new position if they moved in this round."""
         numbers = decode_moved_numbers(event.round_settled)
         index = int(np.searchsorted(numbers, self.number))
         if index < numbers.size and numbers[index] == self.number:
@@ -106,7 +106,7 @@ class CourierTrail:
         }
 
         if self.last_dropoff is not None:
-            # The measures count this distance from the client's exact address, which the export leaves out.
+            # The measures include this distance from the client's exact address, but the export omits the address.
             here = np.array([[self.latitude_e7], [self.longitude_e7]], np.float64)
             metres = compute_step_metres(np.array(self.last_dropoff)[:, None] * E7, here, self.planar)
             row["from_dropoff_metres"] = float(metres[0])
@@ -115,7 +115,7 @@ class CourierTrail:
         self._write(self.locations, row)
 
     def finish(self) -> None:
-        """Write the offers that have no answer."""
+        """Write the offers that were never answered."""
         for row in self.open_offers.values():
             self._write(self.offers, row)
 

@@ -41,16 +41,16 @@ DAY_S = 86_400.0
 
 
 class ErasureQuota:
-    """Counts erasures by person. It stores keyed hashes instead of ids. ``clock``: returns monotonic seconds."""
+    """Counts erasures per person, storing keyed hashes instead of IDs. ``clock`` returns monotonic time in seconds."""
 
     def __init__(self, clock: Callable[[], float] = monotonic) -> None:
         self._clock = clock
         self._key = secrets.token_bytes(16)
-        # Start and hash of each erasure of the last day, the oldest first.
+        # (start time, person hash) for each erasure in the last 24 hours, oldest first.
         self._started: deque[tuple[float, bytes]] = deque()
 
     def charge(self, person_id: str) -> None:
-        """Count an erasure of the person. Raises Exhausted if the person has started too many in the last 24 hours."""
+        """Charge an erasure to a person's quota. Raise Exhausted if they have started too many in the last 24 hours."""
         now_s = self._clock()
         person = hashlib.blake2b(person_id.encode(), key=self._key, digest_size=16).digest()
         while self._started and self._started[0][0] <= now_s - DAY_S:
@@ -64,21 +64,19 @@ class ErasureQuota:
         self._started.append((now_s, person))
 
 
-# --- Steps of an erasure
+# --- Erasure steps
 
 
-# Wall seconds before an interrupted erasure continues.
+# The delay before retrying an interrupted erasure, in wall seconds.
 STEP_RETRY_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
 class Erasure:
-    """The result of a request for erasure.
+    """The result of an erasure request.
 
     Attributes:
-        pseudonym: The id that replaces the person's.
-        events: The number of rewritten events.
-        postponed: Set instead of the other fields if the erasure must wait until the person's account is settled.
+        pseudonym: The pseudonym that replaces the person's ID.
     """
 
     pseudonym: str = ""
@@ -87,9 +85,9 @@ class Erasure:
 
 
 async def carry_out(parts: ErasureParts, dsn: str, person_id: str, pseudonym: str) -> Erasure:
-    """Erase the person. If the database or a process fails, try again until every step is done.
+    """Erase a person, retrying after database or child process failures until every step is complete.
 
-    The caller must refuse the person's commands meanwhile, because data that they add after the log is rewritten would
+    The caller must reject the person's commands in the meantime, because data added after the log is rewritten would
     not be erased. Raises WrongState if the person is working or has an open review.
     """
     while True:
@@ -101,7 +99,7 @@ async def carry_out(parts: ErasureParts, dsn: str, person_id: str, pseudonym: st
 
 
 async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudonym: str) -> Erasure:
-    """Carry out the steps that an earlier attempt has not finished."""
+    """Run the erasure steps that earlier attempts have not completed."""
     runtime = parts.runtime
     pool = runtime.database.pool
     row = await fetch_only_row(pool, "begin_erasure", runtime.market_id, person_id, pseudonym)
@@ -120,7 +118,7 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
     await erasure.erase_from_tables(await runtime.current_tables(), runtime.market_id, erased)
     await parts.sessions.redact(erased)
 
-    # The event stores the result for repeated requests.
+    # The event stores the result, so that it can be returned to retries.
     command = Command(commands.CompleteErasure(erased_id=person_id, pseudonym=erased.pseudonym, events=events))
     await runtime.submit(command, lambda _market: runtime.sign_outs.forget(person_id))
 
@@ -132,17 +130,17 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
 
 # --- Requests
 
-# The largest number of erasures in progress. One runs, and the others wait.
+# The maximum number of erasures in progress. Only one runs at a time, and the others are queued.
 MAX_IN_PROGRESS = 16
-# Seconds until a refused caller may try again.
+# How long a rejected caller should wait before retrying, in seconds.
 RETRY_S = 30.0
-# Wall seconds between two checks whether a postponed erasure is possible.
+# The interval between checks for postponed erasures that can now proceed, in wall seconds.
 CHECK_EVERY_S = 2.0
 
 
 @dataclass(frozen=True, slots=True)
 class _InProgress:
-    """An erasure in progress. ``request`` is the key of the call that started it, or None without a call."""
+    """An erasure in progress. ``request`` is its request's idempotency key, or None if the market started it."""
 
     request: commands.RequestKey | None
     pseudonym: str
@@ -150,12 +148,12 @@ class _InProgress:
 
     @property
     def was_postponed(self) -> bool:
-        """Return whether the market has begun the erasure by itself. Any request of the person gets its result."""
+        """Return whether this is an automatically started, postponed erasure. Any request by the person joins it."""
         return self.request is None and not self.pseudonym
 
 
 class Erasures:
-    """The erasures in progress of one market."""
+    """Manages one market's erasures."""
 
     def __init__(self, parts: ErasureParts, dsn: str, quota: ErasureQuota | None = None) -> None:
         self._parts = parts
@@ -167,30 +165,30 @@ class Erasures:
         self._checks: list[asyncio.Task[None]] = []
 
     async def start(self) -> None:
-        """Resume interrupted erasures, and carry out postponed ones when they become possible."""
+        """Resume interrupted erasures, and start checking for postponed ones that can proceed."""
         for row in await self._runtime.database.pool.fetch(query("erasures"), self._runtime.market_id):
             self._begin(row["person_id"], None, row["pseudonym"], self._resume(row["person_id"], row["pseudonym"]))
         self._checks.append(asyncio.create_task(self._check_regularly()))
 
     async def stop(self) -> None:
-        """Interrupt the erasures in progress. The next start resumes them."""
+        """Cancel the erasures in progress. They resume at the next startup."""
         await end_tasks([*self._checks, *(erasure.task for erasure in self._in_progress.values())])
 
     def continue_postponed(self) -> list[asyncio.Task[Erasure]]:
-        """Begin the postponed erasures that are possible now, and return their tasks."""
+        """Start the postponed erasures that can now proceed, and return their tasks."""
         market = self._runtime.market
         tasks = []
         for person_id in queries.postponed_erasures(market):
             if len(self._in_progress) >= MAX_IN_PROGRESS:
                 break
-            # A pseudonym is listed until its erasure is complete.
+            # A pseudonym stays on the list until its erasure is complete.
             if person_id in self._in_progress or PSEUDONYM.fullmatch(person_id):
                 continue
 
             if person_id not in queries.open_accounts(market):
                 with suppress(WrongState, Exhausted):
                     queries.check_erasable(market, person_id)
-                    self._quota.charge(person_id)  # so that an erasure that fails is not repeated without end
+                    self._quota.charge(person_id)  # stops a failing erasure from being retried indefinitely
                     erasure = self._begin(person_id, None, "", self._erase_in_turn(None, person_id))
                     tasks.append(erasure.task)
         return tasks
@@ -202,18 +200,18 @@ class Erasures:
                 self.continue_postponed()
 
     async def erase(self, request_key: commands.RequestKey, person_id: str) -> Erasure:
-        """Erase a person. A repeated request gets the same result, or erases the person again if they have new data.
+        """Erase a person. A retry returns the same result, or erases the person again if they have new data.
 
-        While the person's account is open, only record the request.
+        If the person has an open account, the request is recorded and the erasure is postponed.
 
         Raises:
             WrongState: The person is working, has an open review, or is being erased by another request.
             NotFound: The market has no data about the person.
-            Exhausted: The person or others start too many erasures.
+            Exhausted: The person has exceeded their daily quota, or too many erasures are in progress.
         """
         pseudonym, result = await self._find_earlier(request_key)
         while result is not None:
-            # The log keeps the request of each erasure, so a later erasure with the same request_id needs another name.
+            # The log stores each erasure's idempotency key, so a later one with the same request_id needs a new key.
             next_key = request_key._replace(name=(pseudonym, *request_key.name))
             next_pseudonym, next_result = await self._find_earlier(next_key)
             if not next_pseudonym and not await self._has_data(person_id):
@@ -233,7 +231,7 @@ class Erasures:
                 raise WrongState("BEING_ERASED", "the data of this person is being erased already")
 
         try:
-            # The erasure goes on if the caller cancels the call.
+            # The erasure continues even if the caller cancels the request.
             return await asyncio.shield(current.task)
         except asyncio.CancelledError:
             if current.task.cancelled():
@@ -241,7 +239,7 @@ class Erasures:
             raise
 
     async def _find_earlier(self, request_key: commands.RequestKey) -> tuple[str, Erasure | None]:
-        """Return the pseudonym of an earlier erasure by this request, or "", and its result if it is complete."""
+        """Return the pseudonym from this request's earlier erasure (or ""), and the result if that has completed."""
         pseudonym = self._runtime.market.find_subject(request_key) or ""
         events = await self._runtime.read(lambda market: queries.completed_erasure(market, pseudonym))
         return pseudonym, None if events is None else Erasure(pseudonym, events)
@@ -292,7 +290,7 @@ class Erasures:
                 queries.check_erasable(runtime.market, person_id)
                 erasure = commands.ErasePerson(person_id=person_id, pseudonym=new_pseudonym())
                 command = Command(erasure, request_key=request_key)
-                # After a failure, a repeated request continues with the pseudonym from the log.
+                # After a failure, a retry reuses the pseudonym that is already in the log.
                 pseudonym = await runtime.submit(
                     command, lambda market: market.find_subject(request_key) or erasure.pseudonym
                 )

@@ -52,24 +52,24 @@ from services.worker.privacy.media_types import detect_media_type
 
 log = logging.getLogger(__name__)
 
-# Bytes of a chunk.
+# The size of each streamed chunk, in bytes.
 CHUNK_BYTES = 64 * 1024
-# Events that one query covers.
+# The number of events that each query scans.
 EVENTS_PER_QUERY = 20_000
-# The first bytes of an event that settles a round.
+# The leading bytes of a serialised RoundSettled event.
 ROUND_TAG = events_pb.Event(round_settled=events_pb.RoundSettled()).SerializeToString()[:-1]
 SERIES_EVENTS = get_bodies_with("series")
 PHASES = ("offline", "waiting", "to_pickup", "at_pickup", "with_job")
 
 
-# Limits how many archives are built at the same time, because each uses a connection to the database.
+# Limits how many archives are built concurrently, because each uses a database connection.
 _build_slots = asyncio.Semaphore(2)
 
 
 async def export(runtime: MarketRuntime, readings: Readings, person_id: str) -> AsyncIterator[bytes]:
     """Yield the archive in chunks. Raises NotFound if the market has no data about the person.
 
-    The archive is built before the first chunk, so that a slow reader does not occupy the database.
+    The whole archive is built before the first chunk is sent, so that a slow reader does not tie up the database.
     """
     with tempfile.TemporaryFile() as file:
         async with _build_slots:
@@ -133,7 +133,7 @@ async def _build_archive(runtime: MarketRuntime, readings: Readings, person_id: 
                         visible_row = row if is_courier else _without_sequences(row)
                         entry.write((json.dumps(visible_row, ensure_ascii=False) + "\n").encode())
 
-            # One file at a time, because each can have megabytes.
+            # Load one file at a time, because each can be several megabytes.
             for job_id, sha256 in await proof_files.list_for_client(pool, market_id, person_id):
                 if content := await proof_files.load(pool, market_id, job_id, sha256):
                     extension = detect_media_type(content).removeprefix("image/")
@@ -146,7 +146,7 @@ def _to_row(message: Message) -> Row:
 
 
 def _without_sequences(row: Row) -> Row:
-    """Return a row without the sequences of events, whose gaps would show a client whether a job was offered."""
+    """Return a row without event sequence numbers, since gaps would reveal to a client whether a job was offered."""
     fields = ((name, value) for name, value in row.items() if name != "sequence")
     return {name: _without_sequences(value) if isinstance(value, dict) else value for name, value in fields}
 
@@ -172,8 +172,8 @@ def _build_profile(market: Market, person_id: str, now_us: int, measured_us: int
     book = queries.rating_book(market, person_id)
     row: Row = {
         "person_id": person_id,
-        # Only couriers have measures. Others get the present time, because the time of the measures can be that of
-        # the last event, and so reveal an offer.
+        # Only couriers have measures. For anyone else, use the current time, because the measures' timestamp can be
+        # that of the last event and could therefore reveal an offer.
         "measures_time": timestamp(measured_us if person_id in queries.couriers(market) else now_us).ToJsonString(),
         "standing": policy_pb.StandingLevel.Name(level_to_proto(account.level)),
         "score": book.score(person_id, now_us / SECOND, queries.score_rules(market)),
@@ -201,7 +201,7 @@ async def _read_jobs(pool: asyncpg.Pool, market_id: str, person_id: str) -> Asyn
         elif job.vendor_id == person_id and job.courier_id != person_id:
             job = copy_job_for_vendor(job)
         else:
-            redact_job_for_courier(job, person_id, is_held=False)  # an archive outlasts the job
+            redact_job_for_courier(job, person_id, is_held=False)  # the archive outlives the job
         yield _to_row(job)
 
 
@@ -234,7 +234,7 @@ async def _read_shifts(pool: asyncpg.Pool, market_id: str, person_id: str) -> As
 
 
 async def _read_timesheet(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
-    """Yield the latest version of each shift that is paid by the hour. The decisions have its corrections."""
+    """Yield the latest version of each hourly-paid shift. Corrections are exported with the decisions."""
     async for row in _read_rows(pool, "shifts_of_month", market_id, person_id, datetime.min, datetime.max):
         yield _to_row(get_event_shift(events_pb.Event.FromString(row["body"])))
 
@@ -265,7 +265,7 @@ async def _read_ratings(pool: asyncpg.Pool, market_id: str, person_id: str, *, r
 
 
 async def _read_given_ratings(runtime: MarketRuntime, person_id: str) -> AsyncIterator[Row]:
-    """Yield the ratings that a person gave, also those that are still hidden from the other side."""
+    """Yield the ratings that a person has given, including those still hidden from the other party."""
 
     def view(market: Market) -> dict[str, rating_pb.Rating]:
         return {rating.job_id: rating for rating in queries.hidden_ratings_by(market, person_id)}
@@ -311,7 +311,7 @@ async def _read_opinions(pool: asyncpg.Pool, market_id: str, person_id: str) -> 
 async def _read_accesses(pool: asyncpg.Pool, market_id: str, person_id: str) -> AsyncIterator[Row]:
     """Yield each privileged access to the person's data, without the reader's name.
 
-    ``about``: "you", or "everyone" if the response had data about everyone in the market.
+    The ``about`` field is "you", or "everyone" if the response contained data about everyone in the market.
     """
     async for row in _read_rows(pool, "accesses_of_person", market_id, person_id):
         about = "you" if row["subject_id"] else "everyone"
@@ -323,9 +323,9 @@ def _format_time(time: datetime) -> str:
 
 
 async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, last: int, currency_code: str) -> None:
-    """Add to the trail all rounds and policies, and the events that name the courier, up to the sequence ``last``.
+    """Feed the trail all rounds, policies and events that mention the courier, up to sequence number ``last``.
 
-    PostgreSQL selects them in portions, and a thread decodes them, so that the event loop is not blocked.
+    PostgreSQL filters the events in batches, and a thread decodes them so that the event loop is not blocked.
     """
     # A market never changes its currency, so each of its policies contains these bytes.
     marks = (

@@ -42,13 +42,13 @@ _WELL_KNOWN = {
 
 
 def build_schema() -> dict[str, Any]:
-    """Return the schema (JSON Schema 2020-12): a property for each file, whose items are its lines."""
+    """Return the export's JSON Schema (2020-12), which describes each file as an array of its lines."""
     defs: dict[str, Any] = {}
 
     def ref(message: Any) -> dict[str, Any]:
         return _add_reference(message.DESCRIPTOR, defs)
 
-    event: Any = events_pb.Event.DESCRIPTOR  # its type also names the descriptors of protobuf's C extension
+    event: Any = events_pb.Event.DESCRIPTOR  # its declared type includes the descriptors of protobuf's C extension
     amount = _object(
         sequence=INTEGER,
         time=MOMENT,
@@ -113,13 +113,13 @@ def _list(items: Any) -> dict[str, Any]:
 
 
 def _add_reference(descriptor: Descriptor, defs: dict[str, Any]) -> dict[str, Any]:
-    """Return a reference to the schema of a message, and add the schema to ``defs``."""
+    """Add a message's schema to ``defs`` and return a reference to it."""
     name = descriptor.full_name
     if name in _WELL_KNOWN:
         return _WELL_KNOWN[name]
 
     if name not in defs:
-        defs[name] = {}  # a placeholder that ends the recursion for messages that contain themselves
+        defs[name] = {}  # a placeholder that prevents infinite recursion for recursive message types
         defs[name] = _object(
             **{field.name: _describe_field(field, defs) for field in descriptor.fields if field.name != "why"}
         )
@@ -127,7 +127,7 @@ def _add_reference(descriptor: Descriptor, defs: dict[str, Any]) -> dict[str, An
 
 
 def _describe_fields(descriptor: Descriptor, fields: Fields, defs: dict[str, Any]) -> dict[str, Any]:
-    """Return the schema of some fields of a message."""
+    """Return the schema for a subset of a message's fields."""
     properties = {}
     for name, subfields in fields.items():
         field = descriptor.fields_by_name[name]

@@ -43,21 +43,21 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class RenamedSnapshot:
-    """A snapshot without the person's name, compressed like the rows of the database."""
+    """A pseudonymised snapshot, compressed in the format used in the database."""
 
     market: bytes
     measures: bytes
 
 
 def search_log(dsn: str, market_id: str, erased: Erased, after: int, until: int) -> RedactedEvents:
-    """Find and redact the person's events with sequences above ``after``, up to ``until``."""
+    """Find and redact the person's events with sequence numbers in the range (``after``, ``until``]."""
     return run_connected(dsn, lambda connection: search(connection, market_id, erased, after, until))
 
 
 def rename_snapshot(
     dsn: str, market_id: str, erased: Erased, touched: TouchedRecords, sequence: int
 ) -> RenamedSnapshot | None:
-    """Return the snapshot at ``sequence``, pseudonymised, or None if it is damaged or needs another road network."""
+    """Return the snapshot at ``sequence``, pseudonymised, or None if it is corrupt or needs another road network."""
 
     async def work(connection: Connection) -> RenamedSnapshot | None:
         try:
@@ -67,7 +67,7 @@ def rename_snapshot(
             return _rename_in_snapshot(Market.restore(row[0]), row[1], erased, touched)
         except DATABASE_ERRORS:
             raise
-        except Exception as error:  # damaged bytes can raise any exception
+        except Exception as error:  # corrupt data can raise any exception
             log.warning("The snapshot at event %d is unusable (%s): deleting it", sequence, type(error).__name__)
             return None
 
@@ -75,7 +75,7 @@ def rename_snapshot(
 
 
 def rename_whole_measures(dsn: str, market_id: str, erased: Erased) -> bytes:
-    """Return the stored measures of the whole log, pseudonymised and compressed."""
+    """Return the stored all-time measures, pseudonymised and compressed."""
     measures = run_connected(dsn, lambda connection: load_whole_measures(LogReader(connection, market_id)))
     measures.rename(erased.person_id, erased.pseudonym)
     return measures.pack()
@@ -88,7 +88,7 @@ def _rename_in_snapshot(market: Market, measures: str, erased: Erased, touched: 
 
 
 def _rename_in_measures(text: str, erased: Erased) -> str:
-    """Return the measures with the pseudonym. If they are unreadable, the next start computes them from the log."""
+    """Pseudonymise serialised measures. If they are unreadable, they are rebuilt from the log at the next startup."""
     measures = parse_measures(text)
     if measures is None:
         return INCOMPLETE
@@ -99,18 +99,17 @@ def _rename_in_measures(text: str, erased: Erased) -> str:
 
 # --- The transaction
 
-# The number of events that one search covers.
+# The number of events that each search scans.
 EVENTS_PER_SEARCH = 2_000
-# The maximum number of events to leave for the pause.
+# The maximum number of events left to rewrite while commands are paused.
 MAX_EVENTS_IN_PAUSE = 200
-# The wait after each search and each snapshot, as a multiple of its duration, so that an erasure does not slow down
-# calls.
+# How long to sleep after each search or snapshot, as a multiple of its duration, so that requests are not slowed down.
 COOLDOWN_FACTOR = 2.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ErasureParts:
-    """The dependencies of an erasure. ``continue_with``: replaces the market in memory with a copy."""
+    """The dependencies of an erasure. ``continue_with`` replaces the in-memory market with a copy."""
 
     runtime: MarketRuntime
     eraser: ErasureGuard
@@ -121,20 +120,20 @@ class ErasureParts:
 
 
 async def rewrite_log(parts: ErasureParts, dsn: str, erased: Erased) -> int:
-    """Erase the person, and return the number of rewritten events.
+    """Erase the person from the log, and return the number of rewritten events.
 
     Raises WrongState if the person is working or has an open review.
     """
     with background_process(__name__) as process:
-        # Let the process finish its imports before this function takes the lock and measures the time of a search.
+        # Wait for the process to finish its imports before taking the lock and timing the first search.
         await asyncio.wrap_future(process.submit(os.getpid))
-        # Wait until a snapshot in progress is saved, because it contains the name.
+        # Wait for any snapshot in progress to be saved, because it contains the person's ID.
         async with parts.snapshots.lock, parts.runtime.database.pool.acquire() as connection:
             return await LogRewriting(parts, dsn, connection, process, erased).run()
 
 
 class LogRewriting:
-    """The transaction of one erasure. ``process``: searches the log."""
+    """The database transaction for one erasure. ``process`` is the child process that searches the log."""
 
     def __init__(
         self, parts: ErasureParts, dsn: str, connection: Connection, process: Executor, erased: Erased
@@ -145,12 +144,12 @@ class LogRewriting:
         self._process = process
         self._runtime = parts.runtime
         self._erased = erased
-        # The transaction fails if the epoch changes, because a load of the market may save a snapshot with the name.
+        # The transaction fails if the epoch changes, because a reload may save a snapshot containing the person's ID.
         self._epoch = parts.runtime.database.store.epoch
 
-        # The last event that was searched.
+        # The sequence number of the last event searched.
         self._searched_until = 0
-        # The number of rewritten events, and the records that they concern.
+        # The number of rewritten events, and the records that they affect.
         self._event_count = 0
         self._touched = TouchedRecords()
         self._report = log_progress(log, "an erasure searches the log")
@@ -168,7 +167,7 @@ class LogRewriting:
             await self._rename_snapshots()
             await self._rename_whole_measures()
 
-            # Only this transaction sees the rewritten log.
+            # The rewritten log is only visible inside this transaction.
             loader = self._parts.loader
             reader = LogReader(self._connection, self._runtime.market_id)
             copy = await loader.latest_snapshot(reader)
@@ -178,7 +177,7 @@ class LogRewriting:
                 await loader.advance(copy, reader, self._searched_until)
 
             async with self._parts.eraser.pause():
-                # The person's own commands are refused, but others may have opened a review.
+                # The person's own commands are rejected, but someone else may have opened a review.
                 queries.check_not_reviewed(self._runtime.market, self._erased.person_id)
                 await self._search_tail()
                 await loader.advance(copy, reader, self._runtime.durable_sequence)
@@ -189,7 +188,7 @@ class LogRewriting:
                 await transaction.commit()
                 self._parts.continue_with(copy)
                 self._parts.sessions.drop(self._erased.person_id)
-        except BaseException:  # also if the erasure is cancelled
+        except BaseException:  # including cancellation
             await _roll_back(self._connection, transaction)
             raise
 
@@ -217,7 +216,7 @@ class LogRewriting:
         self._touched.update(events.touched)
 
     async def _rename_snapshots(self) -> None:
-        """Rename the person in all snapshots. Delete unusable ones, which may contain the name."""
+        """Pseudonymise all snapshots. Unusable ones are deleted, since they may contain the person's ID."""
         market_id = self._runtime.market_id
         latest = 0
         for sequence in await LogReader(self._connection, market_id).snapshot_sequences():
@@ -244,7 +243,7 @@ class LogRewriting:
 
 
 async def _roll_back(connection: Connection, transaction: asyncpg.transaction.Transaction) -> None:
-    """Roll back. If the connection is closed, the database has already done so."""
+    """Roll back the transaction, unless the connection is closed and the database has already done so."""
     if connection.is_in_transaction() and not connection.is_closed():
         try:
             await transaction.rollback()

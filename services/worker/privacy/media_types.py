@@ -13,5 +13,5 @@ _IMAGES = {
 
 
 def detect_media_type(content: bytes) -> str:
-    """Return the media type of a JPEG, PNG or WebP image; empty for anything else."""
+    """Return the media type of a JPEG, PNG or WebP image, or an empty string for anything else."""
     return next((name for name, pattern in _IMAGES.items() if pattern.search(content)), "")

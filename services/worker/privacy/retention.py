@@ -19,7 +19,7 @@ from services.worker.host.market_runtime import MarketRuntime
 
 log = logging.getLogger(__name__)
 
-# Wall seconds between two runs for all markets.
+# The interval between retention runs over all markets, in wall seconds.
 EVERY_S = 3600.0
 
 
@@ -38,7 +38,7 @@ class Retention(PeriodicTask):
         now_us = self._runtime.clock.now()
 
         try:
-            await self._runtime.current_tables()  # rows that are written later would keep their exact positions
+            await self._runtime.current_tables()  # rows projected later would keep their exact positions
             counts = await run_in_child(
                 retain_in_process, self._dsn, market_id, privacy.SerializeToString(), now_us, numbers
             )

@@ -12,7 +12,7 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
 
-# Maps the name of each field to keep to its subfields to keep. A field with no listed subfields is kept whole.
+# Maps each field to keep to the subfields to keep within it. A field with no listed subfields is kept whole.
 Fields = dict[str, "Fields"]
 
 
@@ -27,7 +27,7 @@ PAYMENT = _fields(postings=POSTINGS)
 RATING = _fields(
     rating=_fields("rater", "rated_id", "stars", "counted_stars", "cause", "rate_time", "release_time", "score_after")
 )
-# Only these fields leave the market, so a new field of an event stays out of exports until it is added here.
+# An allowlist: a new event field is excluded from exports until it is added here.
 BODY_FIELDS: Fields = {
     "policy_set": _fields(
         policy=_fields(
@@ -73,14 +73,14 @@ BODY_FIELDS: Fields = {
     "operator_acted": PAYMENT | _fields(intervention=_fields("shift", "earlier_shift")),
     "review_decided": PAYMENT,
 }
-# The platform's leg of these events is its commission on the courier's job.
+# In these events, the platform's ledger posting is its commission on the courier's job.
 JOB_ENDS = ("job_completed", "job_failed", "job_cancelled")
 PLATFORM = types_pb.ACCOUNT_PLATFORM
 EVENT_FIELDS = _fields("sequence", "time", "driven") | BODY_FIELDS
 
 
 def extract_own_part(event: events_pb.Event, courier_id: str) -> events_pb.Event | None:
-    """Return a copy of an event with only the courier's own facts, or None if it has none. Policies are public."""
+    """Return a copy of an event with only the courier's own data, or None if there is none. Policies are public."""
     kind = event.WhichOneof("body")
     if kind not in BODY_FIELDS:
         return None
@@ -91,13 +91,13 @@ def extract_own_part(event: events_pb.Event, courier_id: str) -> events_pb.Event
         return None
 
     _keep_fields(copy, EVENT_FIELDS)
-    if copy.HasField("driven") and not body.courier_id:  # the leg of another courier
+    if copy.HasField("driven") and not body.courier_id:  # the leg was driven by another courier
         copy.ClearField("driven")
     return copy
 
 
 def _keep_own(kind: str, body: Any, courier_id: str) -> bool:
-    """Remove other people from the body of an event. Return whether it is about the courier."""
+    """Remove other people's data from an event body, and return whether the event concerns the courier."""
     match kind:
         case "policy_set":
             return True

@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class LoadedMarket:
-    """The parts of a market that come from its log. ``recent``: messages that couriers may have missed."""
+    """The state rebuilt from a market's log. ``recent`` contains messages that couriers may have missed."""
 
     market: Market
     measures: Measures
@@ -40,7 +40,7 @@ class LoadedMarket:
 class Loader:
     """Loads a market from its log.
 
-    ``on_lost_rows``: called if the projections lose events that they had.
+    ``on_lost_rows`` is called if the projections lose rows that were already written.
     """
 
     database: Database
@@ -49,14 +49,14 @@ class Loader:
     on_lost_rows: Callable[[TablesBehind], None]
 
     async def load(self, copy: MarketCopy | None = None) -> LoadedMarket:
-        """Load the market, and make this process the only writer. Its projector brings the projections up to date.
+        """Load the market and become its only writer. The returned projector brings the projections up to date.
 
         Args:
-            copy: A recent copy of the market. It saves most of the loading if the log continues it.
+            copy: A recent replica of the market. Unless it has diverged from the log, it is used instead of a snapshot.
 
         Raises:
             DamagedLog: An event is missing or cannot be applied.
-            MarketHeld: Another process serves the market.
+            MarketHeld: Another process is serving the market.
         """
         await self.database.lock.acquire()
         store = self.database.store
@@ -89,10 +89,10 @@ class Loader:
         return LoadedMarket(market, measures, projector, copy.recent)
 
     async def copy(self) -> MarketCopy:
-        """Return the market as of now, while another process writes it. Raises as ``load``, except MarketHeld."""
+        """Build an up-to-date replica of a market that another process is writing to. Raises DamagedLog."""
         market_id = self.database.store.market_id
         async with self.database.store.as_of_now() as reader:
-            # All reads see the database at one moment, so that a log rewrite cannot mix old and new events.
+            # All reads share one database snapshot, so a concurrent log rewrite cannot mix old and new events.
             news = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id]
             copy = await self._restore(reader, news.projected_sequence, news.last_sequence)
             copy.rewrite_sequence = news.rewrite_sequence
@@ -100,18 +100,18 @@ class Loader:
         return copy
 
     async def latest_snapshot(self, reader: LogReader) -> MarketCopy:
-        """Return the market of the reader's latest snapshot. The copy buffers no events and no messages."""
+        """Build a replica from the reader's latest snapshot, without buffering any events or messages."""
         return await self._restore(reader, FROM_THE_END, FROM_THE_END)
 
     async def advance(self, copy: MarketCopy, reader: LogReader, last: int) -> None:
-        """Add the events up to ``last`` to a copy."""
+        """Apply the events up to and including ``last`` to a replica."""
         async for event in _read_until(reader, copy.market.sequence, last):
             self._add(copy, event)
 
     async def _replay(self, after: int, last: int) -> AsyncIterator[AppliedEvent]:
-        """Yield the events above ``after``, up to ``last``, for the projections. Raises DamagedLog.
+        """Yield the events in the range ``(after, last]`` for the projector. Raises DamagedLog.
 
-        An event's rows need the state right after that event, so this replays a second market from an earlier snapshot.
+        Projecting an event requires the state right after it, so a second market is replayed from an earlier snapshot.
         """
         store = self.database.store
         market, _ = await restore_latest(store, before=after + 1)
@@ -129,7 +129,7 @@ class Loader:
             raise _missing_event_error(store, market)
 
     async def _catch_up(self, copy: MarketCopy) -> bool:
-        """Add the remaining events to a copy. Return False if the log does not continue the copy."""
+        """Apply the remaining events to a replica. Return False if it has diverged from the log."""
         store = self.database.store
         while True:
             news = await read_news(store.pool, {store.market_id: copy.market.sequence}, with_last=True)
@@ -139,7 +139,7 @@ class Loader:
                 return True
 
     def add_news(self, copy: MarketCopy, news: LogNews) -> bool:
-        """Add new events to a copy. Return False if the log does not continue the copy."""
+        """Apply new events to a replica. Return False if it has diverged from the log."""
         events = news.events(self.database.store.market_id)
         if not copy.continues(news, events):
             return False
@@ -149,7 +149,7 @@ class Loader:
                 self._add(copy, event)
 
         copy.drop_projected_events(news.projected_sequence)
-        copy.market.next_due()  # drops the deadlines that no longer apply, as the writer's scheduler does
+        copy.market.next_due()  # discards obsolete deadlines, as the writer's scheduler does
         return True
 
     def _add(self, copy: MarketCopy, event: events_pb.Event) -> None:
@@ -159,12 +159,12 @@ class Loader:
             raise replay_error(self.database.store.market_id, event, error) from None
 
     async def _restore(self, reader: LogReader, projected_sequence: int, last_sequence: int) -> MarketCopy:
-        """Return the market of the latest snapshot.
+        """Build a replica from the latest snapshot.
 
         Args:
-            reader: The log.
-            projected_sequence: The last event that the projections include.
-            last_sequence: The last event of the log.
+            reader: The log to read from.
+            projected_sequence: The sequence number of the last projected event.
+            last_sequence: The sequence number of the last event in the log.
         """
         market, saved_measures = await restore_latest(reader)
         if saved_measures is None:
@@ -172,7 +172,7 @@ class Loader:
         else:
             measures = await self._read_measures(reader, saved_measures, market)
 
-        # If the projector must replay some events anyway, it replays all of them, while the market serves.
+        # If the projector has to replay events anyway, let it replay the whole backlog while the market is serving.
         must_replay = projected_sequence < max(market.sequence, last_sequence - MAX_WAITING)
         waiting_after = last_sequence if must_replay else projected_sequence
         copy = MarketCopy(market, measures, self.failures, waiting_after, max(last_sequence - RECENT_EVENTS, 0))
@@ -183,10 +183,10 @@ class Loader:
         return copy
 
     async def _read_measures(self, reader: LogReader, text: str, market: Market) -> Measures:
-        """Return the measures of the market's snapshot.
+        """Parse the measures stored in a snapshot.
 
-        If they cannot be read, as after an upgrade that changes a measure, compute them from the log. The writer of the
-        market saves the snapshot again with them.
+        If they are unreadable, for example after an upgrade that changes a measure, recompute them from the log. The
+        market's writer then saves the snapshot again with the new measures.
         """
         measures = await asyncio.to_thread(parse_measures, text)
         if measures is not None:
@@ -199,7 +199,7 @@ class Loader:
         return measures
 
     async def _compute_measures(self, reader: LogReader, last: int) -> Measures:
-        """Return the measures of the log up to ``last``, without the events that cannot be counted."""
+        """Compute the measures from the events up to ``last``, skipping any event that fails to apply."""
         measures = Measures()
         async for event in _read_until(reader, 0, last):
             apply_to_measures(measures, event, self.failures)
@@ -212,7 +212,7 @@ class Loader:
 
 
 async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator[events_pb.Event]:
-    """Yield the events with a sequence above ``after``, up to ``last``. Let other tasks run meanwhile."""
+    """Yield the events in the range ``(after, last]``, periodically letting other tasks run."""
     async for event in take_turns(reader.read(after)):
         if event.sequence > last:
             return
@@ -220,5 +220,5 @@ async def _read_until(reader: LogReader, after: int, last: int) -> AsyncIterator
 
 
 def _missing_event_error(reader: LogReader, market: Market) -> DamagedLog:
-    """Return the error for a log that ends too early, after the market's last event."""
+    """Build the error for a log that is missing the market's next event."""
     return DamagedLog(reader.market_id, market.sequence + 1, "missing", "the row is missing")

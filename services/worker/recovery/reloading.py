@@ -20,14 +20,14 @@ RETRY_S = 0.2
 
 
 class Recovery:
-    """Keeps the log writer and the lock of a market alive.
+    """Keeps a market's log writer running and its lock held.
 
     Args:
         database: The market's lock, log and projections.
-        failures: Receives unexpected errors of the log writer.
-        readiness: Closed during a load.
-        memory: Returns the market that is in memory now.
-        load: Loads the market from its log, and resumes it.
+        failures: Records unexpected errors from the log writer.
+        readiness: The gate for requests, which is closed during a reload.
+        memory: Returns the market's current in-memory state.
+        load: Loads the market from its log and resumes it.
     """
 
     def __init__(
@@ -45,7 +45,7 @@ class Recovery:
         self._load = load
 
     async def keep_lock(self) -> None:
-        """Acquire the lock again if its connection ends. Raises StaleWriter once another process has the market."""
+        """Reacquire the lock whenever its connection drops. Raises StaleWriter if another process takes over."""
         lock = self._database.lock
         try:
             while True:
@@ -55,18 +55,18 @@ class Recovery:
                     first = False
                     await asyncio.sleep(RETRY_S)
         except StaleWriter:
-            # Let the new owner begin at once.
+            # Let the new owner start immediately.
             lock.abandon()
             raise
 
     async def _ensure_lock(self, *, report: bool) -> bool:
-        """Check the lock and the epoch, and acquire a lost lock. Return False if the database does not respond.
+        """Verify the lock and epoch, reacquiring the lock if it was lost. Return False on a database error.
 
         Args:
-            report: Whether to log an error of the database.
+            report: Whether to log database errors.
 
         Raises:
-            StaleWriter: Another process has the market.
+            StaleWriter: Another process has taken over the market.
         """
         lock = self._database.lock
         market_id = self._database.store.market_id
@@ -85,9 +85,9 @@ class Recovery:
         return True
 
     async def keep_writing(self, supervision: Supervision) -> None:
-        """Write the log and the projections. If an append fails, load the market again.
+        """Run the log writer and the projector, reloading the market whenever an append fails.
 
-        Raises StaleWriter once another process has the market.
+        Raises StaleWriter if another process takes over the market.
         """
         back_off = BackOff(MAX_LOOP_BACK_OFF_S)
         while True:
@@ -115,7 +115,7 @@ class Recovery:
                 await asyncio.gather(projector_task, return_exceptions=True)
 
             await projector.close()
-            # The other connections may be dead too: open new ones.
+            # The pool's other connections may be dead too, so replace them.
             await self._database.pool.expire_connections()
             await asyncio.sleep(pause_s)
             await self._reload()

@@ -33,21 +33,21 @@ async def restore(
     events: Iterable[events_pb.Event],
     report: Callable[[int], None] = lambda _sequence: None,
 ) -> LogVerifier:
-    """Write the events into an empty market, and return the result of checking them.
+    """Restore events into an empty market and return the verification result.
 
-    The market cannot be served before the restore is complete. The restore saves periodic snapshots, for pages that
-    show earlier moments.
+    The market cannot be served until the restore completes. Snapshots are saved along the way, so that past states can
+    be viewed without replaying the whole log.
 
     Args:
-        pool: The database. It needs two connections.
+        pool: A database pool with at least two connections.
         market_id: The market to restore.
-        events: The events of the backup, in order.
-        report: Called with the last sequence of each batch.
+        events: The backed-up events, in order.
+        report: A progress callback, which receives the last sequence number of each batch.
 
     Raises:
         WrongState: The market already has events.
-        MarketHeld: Another process serves the market.
-        DamagedLog: An event cannot be applied. The restore stays unfinished until it is repeated.
+        MarketHeld: Another process is serving the market.
+        DamagedLog: An event cannot be applied. The restore is left incomplete until it is run again.
     """
     async with hold_market(pool, market_id, "restore"):
         store = LogStore(pool, market_id)
@@ -89,7 +89,7 @@ async def restore(
 
 
 def _add_rows(rows: Rows, market: Market, event: events_pb.Event) -> None:
-    """Apply an event to the market, and add its rows. Raise ValueError if the projections cannot hold them."""
+    """Apply an event to the market and add its projection rows. Raise ValueError if they cannot be stored."""
     market.apply([event])
     applied = capture_event(market, event)
 
@@ -101,7 +101,7 @@ def _add_rows(rows: Rows, market: Market, event: events_pb.Event) -> None:
 
 
 def _check_writable(rows: Rows) -> None:
-    """Raise ValueError for a value that PostgreSQL cannot hold: a NUL in a string, or an integer beyond its column."""
+    """Raise ValueError if PostgreSQL would reject a value: a string containing NUL or an out-of-range integer."""
     jobs = [(job.job_id, job.client_id, job.courier_id, job.state) for job in rows.jobs.values()]
     ratings = [(*key, *row[:2]) for key, row in rows.ratings.items()]
     reviews = [(review.review_id, review.subject_id, review.decision_id) for review, _, _ in rows.reviews.values()]

@@ -28,26 +28,26 @@ log = logging.getLogger(__name__)
 # --- Save and restore
 
 
-# After this many intervals, a snapshot is overdue. One that is only due can wait until the market is served.
+# A snapshot is overdue after this many intervals. Until then, it can be deferred until the market is serving.
 OVERDUE_INTERVALS = 10
-# The share of a core that the snapshots of a market may use.
+# The fraction of a CPU core that one market's snapshots may use.
 MAX_CORE_SHARE = 0.1
-# A snapshot that takes less CPU time than this many seconds causes no pause: the event count spaces those out.
+# Snapshots that take less CPU time than this are not throttled, because the event interval spaces them out enough.
 MIN_THROTTLED_COST_S = 1.0
-# Saved instead of measures that lack an event. The next start computes the measures from the log.
+# Stored in place of measures that missed an event. They are recomputed from the log on the next start.
 INCOMPLETE = ""
 
 
 class SnapshotSchedule:
-    """Decides when a market needs a snapshot: after enough events, and after a pause that scales with the last one.
+    """Schedules snapshots by event count, with a cooldown proportional to the cost of the previous snapshot.
 
     Args:
-        every: The minimum number of events between two snapshots.
-        clock: Returns monotonic seconds.
+        every: The minimum number of events between snapshots.
+        clock: Returns the monotonic time in seconds.
 
     Attributes:
-        sequence: The event of the latest snapshot.
-        lock: Held while a snapshot reads the log, and while an erasure rewrites log and snapshots.
+        sequence: The sequence number of the latest snapshot.
+        lock: Held while a snapshot is reading the log, or an erasure is rewriting the log and snapshots.
     """
 
     def __init__(self, every: int = SNAPSHOT_EVERY, clock: Callable[[], float] = monotonic) -> None:
@@ -58,19 +58,19 @@ class SnapshotSchedule:
         self._paused_until_s = clock()
 
     def is_due(self, sequence: int, intervals: int = 1) -> bool:
-        """Return whether this many intervals of events have passed, and the pause after the last snapshot is over."""
+        """Return whether at least ``intervals`` event intervals have passed and the cooldown has expired."""
         return sequence >= self.sequence + intervals * self.every and self._clock() >= self._paused_until_s
 
     def is_overdue(self, sequence: int) -> bool:
-        """Return whether a load must save a snapshot before it serves, as after many crashes in a row."""
+        """Return whether a snapshot must be saved during loading, for example after a crash loop."""
         return self.is_due(sequence, OVERDUE_INTERVALS)
 
     def begin_interval(self, sequence: int, cost_s: float = 0.0) -> None:
-        """Begin the next interval at this event, after a snapshot was saved or could not be saved.
+        """Start the next interval after a snapshot attempt, whether or not it succeeded.
 
         Args:
-            sequence: The event of the snapshot.
-            cost_s: The CPU time that the snapshot took, in seconds.
+            sequence: The snapshot's sequence number.
+            cost_s: The CPU time spent on the snapshot, in seconds.
         """
         self.sequence = sequence
         if cost_s >= MIN_THROTTLED_COST_S:
@@ -78,9 +78,9 @@ class SnapshotSchedule:
 
 
 async def save_snapshot(store: LogStore, market: Market, measures: Measures | None) -> float:
-    """Save a snapshot of the market, whose events must be durable, and return the CPU time that it took in seconds.
+    """Save a snapshot of the market and return the CPU time spent, in seconds.
 
-    ``measures``: None if they are missing an event.
+    The market's events must already be durable. Pass None for ``measures`` if they missed an event.
     """
     began_s = process_time()
     body = market.snapshot().SerializeToString(deterministic=True)
@@ -89,10 +89,10 @@ async def save_snapshot(store: LogStore, market: Market, measures: Measures | No
 
 
 async def restore_latest(store: LogReader, before: int = FROM_THE_END) -> tuple[Market, str | None]:
-    """Return the market of the latest usable snapshot with a sequence below ``before``, and its measures as text.
+    """Restore the latest usable snapshot before sequence number ``before``. Return the market and its measures as JSON.
 
-    If there is no such snapshot, return an empty market and None. A damaged snapshot only costs time, because an
-    earlier snapshot, or the log alone, leads to the same state.
+    If there is no such snapshot, return an empty market and None. Damaged snapshots are skipped, because replaying from
+    an earlier one, or from the start of the log, produces the same state.
     """
     for sequence in await store.snapshot_sequences():
         if sequence >= before:
@@ -102,7 +102,7 @@ async def restore_latest(store: LogReader, before: int = FROM_THE_END) -> tuple[
             row = await store.latest_snapshot(sequence + 1)
             if row is None:
                 break
-            # In a thread, because the process may be serving calls.
+            # Use a thread, because this process may be serving requests.
             market = await asyncio.to_thread(Market.restore, row[0])
             return market, row[1]
         except DATABASE_ERRORS:
@@ -115,7 +115,7 @@ async def restore_latest(store: LogReader, before: int = FROM_THE_END) -> tuple[
 
 
 async def restore_before_time(store: LogReader, time_us: int) -> Market:
-    """Return the market of the latest usable snapshot before a market time, or an empty market."""
+    """Restore the latest usable snapshot from before a market time. Return an empty market if there is none."""
     for sequence in await store.snapshot_sequences():
         if timestamp_us((await store.event(sequence)).time) < time_us:
             market, _ = await restore_latest(store, before=sequence + 1)
@@ -125,12 +125,12 @@ async def restore_before_time(store: LogReader, time_us: int) -> Market:
 
 # --- Periodic snapshots
 
-# Wall seconds between two checks whether snapshots are due.
+# How often to check whether a snapshot is due, in wall-clock seconds.
 CHECK_EVERY_S = 1.0
 
 
 class Snapshots(PeriodicTask):
-    """Saves a snapshot whenever the schedule requires one."""
+    """Saves a snapshot whenever one is due."""
 
     def __init__(self, runtime: MarketRuntime, schedule: SnapshotSchedule, dsn: str) -> None:
         self._runtime = runtime
@@ -144,9 +144,9 @@ class Snapshots(PeriodicTask):
         await self.save(self._runtime.durable_sequence)
 
     async def save(self, sequence: int) -> None:
-        """Save a snapshot as of the event ``sequence``, which must be durable.
+        """Save a snapshot as of event ``sequence``, which must be durable.
 
-        Erasures wait until it is saved, so that no snapshot contains an erased name.
+        Erasures are blocked in the meantime, so that an erased name cannot end up in a snapshot.
         """
         runtime = self._runtime
         async with self._schedule.lock:
@@ -158,7 +158,7 @@ class Snapshots(PeriodicTask):
                 )
             except (BrokenExecutor, *DATABASE_ERRORS) as error:
                 log.warning("cannot save a snapshot at event %d: %s", sequence, redact_error(error))
-            except Exception as error:  # a snapshot only saves time, so the next one can wait until it is due
+            except Exception as error:  # snapshots are only an optimisation, so just wait until the next one is due
                 log.error("cannot save a snapshot at event %d: %s", sequence, redacted_traceback(error))
 
             # A failure, such as running out of memory, can be as expensive as a success.
@@ -166,11 +166,11 @@ class Snapshots(PeriodicTask):
 
 
 def save_in_process(dsn: str, market_id: str, epoch: int, sequence: int) -> float:
-    """Replay the log up to ``sequence``, and save the market and its measures. Runs in a separate process.
+    """Replay the log up to ``sequence`` and save a snapshot of the market and its measures. Runs in a child process.
 
     Returns:
-        The CPU time of restoring and saving the state, in seconds. Replaying the events does not count, because a
-        longer interval would not reduce it.
+        The CPU time spent restoring and saving the state, in seconds. Replay time is excluded, because a longer
+        interval would not reduce it.
     """
     return asyncio.run(_save(dsn, market_id, epoch, sequence))
 
@@ -194,7 +194,7 @@ async def _save(dsn: str, market_id: str, epoch: int, sequence: int) -> float:
 
 
 def parse_measures(text: str) -> Measures | None:
-    """Return the measures of a snapshot, or None if they are incomplete or of another version."""
+    """Parse a snapshot's measures. Return None if they are incomplete or were saved by a different version."""
     try:
         return Measures.from_json(text)
     except ValueError:
@@ -202,7 +202,7 @@ def parse_measures(text: str) -> Measures | None:
 
 
 def _try_to_apply(measures: Measures | None, event: events_pb.Event) -> Measures | None:
-    """Apply the event and return the measures, or None if that fails. The server reports the same failure."""
+    """Apply the event and return the measures, or None on failure. The main process reports the error itself."""
     if measures is None:
         return None
 

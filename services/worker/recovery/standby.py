@@ -18,20 +18,20 @@ from services.worker.recovery.market_copy import MarketCopy
 
 log = logging.getLogger(__name__)
 
-# Seconds between two queries for new events. A takeover reads the rest.
+# Seconds between polls for new events. Any remaining events are read on takeover.
 EVERY_S = 0.25
-# Seconds until the next attempt to load a log, after a damaged event.
+# Seconds to wait before reloading a log that contains a damaged event.
 RETRY_S = 30.0
-# The same after an error of the database.
+# Seconds to wait before reloading after a database error.
 DATABASE_RETRY_S = 1.0
 
 
 class Standby:
-    """The copy of one market.
+    """The hot standby for one market.
 
     Attributes:
-        load_attempted: Set after the first attempt to load the copy.
-        failure: The error of the last attempt, if any.
+        load_attempted: Set after the first attempt to load the replica.
+        failure: The error from the last attempt, if any.
     """
 
     def __init__(self, loader: Loader) -> None:
@@ -41,19 +41,19 @@ class Standby:
         self.load_attempted = asyncio.Event()
         self.failure: Exception | None = None
         self.retry_at_s = 0.0
-        # The last event of the log, when it was last read.
+        # The log's last sequence number as of the latest poll.
         self.last_sequence = 0
-        # Held while events are loaded or added.
+        # Held while the replica is being loaded or updated.
         self.lock = asyncio.Lock()
         self._last_report = ""
 
     @property
     def lag(self) -> float:
-        """Return the number of events that the copy lacks; infinite without a copy."""
+        """Return how many events the replica is behind the log, or infinity if it is not loaded."""
         return inf if self.copy is None else max(self.last_sequence - self.copy.market.sequence, 0)
 
     async def load(self) -> None:
-        """Load the copy. If that fails, report the error once, and try again later."""
+        """Load the replica. On failure, log the error once and schedule a retry."""
         async with self.lock:
             try:
                 self.copy = await self.loader.copy()
@@ -64,7 +64,7 @@ class Standby:
         self.load_attempted.set()
 
     async def add(self, copy: MarketCopy, news: LogNews) -> None:
-        """Add new events. Drop a copy that is not a part of the log, so that it is loaded again."""
+        """Apply new events. If the replica has diverged from the log, discard it so that it is reloaded."""
         self.last_sequence = news.last_sequence
         async with self.lock:
             if self.copy is not copy:
@@ -73,7 +73,7 @@ class Standby:
             try:
                 if not self.loader.add_news(copy, news):
                     self.copy = None
-            except Exception as error:  # as above
+            except Exception as error:  # keep following the other markets
                 self._drop(error)
 
     def _drop(self, error: Exception) -> None:
@@ -89,7 +89,7 @@ class Standby:
 
 
 class Following:
-    """Keeps the copies of a process up to date: one query for all, and one load at a time."""
+    """Keeps this process's replicas up to date, polling all logs in one query and loading one replica at a time."""
 
     def __init__(self, pool: asyncpg.Pool) -> None:
         self._pool = pool
@@ -98,11 +98,11 @@ class Following:
         self._added = asyncio.Event()
 
     def lags(self) -> dict[str, float]:
-        """Return the number of events that the copy of each market lacks."""
+        """Return the replication lag of each market, in events."""
         return {standby.market_id: standby.lag for standby in self._standbys}
 
     async def add(self, standby: Standby) -> None:
-        """Begin to follow a market, and return once its log is loaded or cannot be loaded."""
+        """Start following a market, and wait for the first attempt to load it to succeed or fail."""
         self._standbys.append(standby)
         self._added.set()
         if not self._tasks:
@@ -110,17 +110,17 @@ class Following:
         await standby.load_attempted.wait()
 
     async def remove(self, standby: Standby) -> MarketCopy | None:
-        """Stop following a market, and return its copy."""
+        """Stop following a market and return its replica, if one is loaded."""
         self._standbys.remove(standby)
         try:
-            async with standby.lock:  # waiting for a load in progress is faster than starting a new load
+            async with standby.lock:  # waiting for a load in progress is faster than starting over
                 copy = standby.copy
                 standby.copy = None
         finally:
             if not self._standbys:
                 tasks = self._tasks
                 self._tasks = []
-                await end_tasks(tasks)  # an error of the database can replace a cancellation
+                await end_tasks(tasks)  # a database error can mask a cancellation
         return copy
 
     async def _load(self) -> None:
@@ -130,7 +130,7 @@ class Following:
                 if standby in self._standbys and standby.copy is None and monotonic() >= standby.retry_at_s:
                     await standby.load()
                     if isinstance(standby.failure, DATABASE_ERRORS):
-                        await self._pool.expire_connections()  # the others may be dead too
+                        await self._pool.expire_connections()  # the other connections may be dead too
             await wait_for(self._added, EVERY_S)
 
     async def _follow(self) -> None:
@@ -150,7 +150,7 @@ class Following:
             for standby, copy in copies.items():
                 if standby.market_id in news_by_market:
                     await standby.add(copy, news_by_market[standby.market_id])
-                    await asyncio.sleep(0)  # let other work of the process go on
+                    await asyncio.sleep(0)  # yield to the event loop
 
             has_more = any(len(news.rows) == NEWS_BATCH for news in news_by_market.values())
             if not has_more:

@@ -21,24 +21,24 @@ from services.worker.recovery.snapshots import SnapshotSchedule
 
 log = logging.getLogger(__name__)
 
-# The number of events by which the summaries may lag. Adding them takes a few seconds.
+# How many events the summaries may lag behind the log. Catching up on this many takes a few seconds.
 MAX_LAG = 10_000
 
 
 async def load_whole_measures(reader: LogReader) -> Measures:
-    """Return the stored measures of the whole log, or those of an empty log if they cannot be used."""
+    """Load the stored cumulative measures. Return empty measures if they are missing or unusable."""
     packed = await reader.database.fetchval(query("whole_measures"), reader.market_id)
     return Measures.unpack(packed) or Measures(window=WHOLE_LOG)
 
 
 async def save_whole_measures(reader: LogReader, epoch: int, measures: Measures) -> None:
-    """Store the measures of the whole log, unless a later epoch has begun."""
+    """Store the cumulative measures, unless a newer epoch has started."""
     packed = measures.pack()
     await reader.database.execute(query("save_whole_measures"), reader.market_id, epoch, measures.sequence, packed)
 
 
 async def extend_whole_measures(connection: Connection, market_id: str, epoch: int) -> int:
-    """Add up to MAX_LAG events to the stored measures, and return the sequence of the last one."""
+    """Apply up to MAX_LAG events to the stored measures and return the last sequence number applied."""
     reader = LogReader(connection, market_id)
     measures = await load_whole_measures(reader)
     for event in await reader.read_batch(measures.sequence, MAX_LAG):
@@ -49,7 +49,7 @@ async def extend_whole_measures(connection: Connection, market_id: str, epoch: i
 
 
 def extend_in_process(dsn: str, market_id: str, epoch: int) -> int:
-    """Extend both summaries by one batch, and return the last event that they include. Runs in a separate process."""
+    """Extend both summaries by one batch and return the last sequence number covered. Runs in a child process."""
 
     async def extend(connection: Connection) -> int:
         await seal_batch(connection, market_id)
@@ -59,13 +59,13 @@ def extend_in_process(dsn: str, market_id: str, epoch: int) -> int:
 
 
 class Summaries(PeriodicTask):
-    """Extends the summaries whenever they lag by MAX_LAG events.
+    """Extends the summaries whenever they fall MAX_LAG events behind the log.
 
     Args:
-        runtime: The market.
-        snapshots: Its lock keeps erasures away, so that the measures contain no erased name.
-        dsn: The URL of the database.
-        process: The one process that seals events.
+        runtime: The hosted market.
+        snapshots: Provides the lock that blocks erasures, so that an erased name cannot end up in the measures.
+        dsn: The database URL.
+        process: The single child process that seals events into the Merkle tree.
     """
 
     def __init__(self, runtime: MarketRuntime, snapshots: SnapshotSchedule, dsn: str, process: WarmProcess) -> None:
@@ -81,7 +81,7 @@ class Summaries(PeriodicTask):
 
     async def work(self) -> None:
         runtime = self._runtime
-        self._sequence = runtime.durable_sequence  # after a failure, wait for more events
+        self._sequence = runtime.durable_sequence  # on failure, wait for more events before retrying
 
         async with self._lock:
             try:

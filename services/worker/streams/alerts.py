@@ -15,7 +15,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1.events_pb2 import CourierOffline
 from services.worker.host.applied_event import AppliedEvent
 
-# The alerts of events that need no answer; None for no alert. A notice of any other event gets Alert.MESSAGE.
+# Alerts for events that do not require an answer. None means no alert. Other notices default to Alert.MESSAGE.
 _ALERT_BY_EVENT = {
     "job_cancelled": Alert.CANCELLATION,
     "job_handed_over": Alert.CHANGE,
@@ -29,7 +29,7 @@ SentMessage = tuple[AppliedEvent, courier_pb.ConnectResponse]
 
 
 def choose_alerts(messages: Sequence[SentMessage], *, is_employed: bool) -> dict[Alert, int]:
-    """Return the alerts for a courier's messages of one commit, each with the market time of its end, or 0."""
+    """Choose the alerts for a courier's messages from one commit. Map each to its expiry in market time, or 0."""
     alerts: dict[Alert, int] = {}
     closed_offers = (message.offer_closed for _, message in messages)
     accepted_ids = {offer.offer_id for offer in closed_offers if offer.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED}
@@ -58,13 +58,13 @@ def choose_alerts(messages: Sequence[SentMessage], *, is_employed: bool) -> dict
                 if alert := _ALERT_BY_EVENT.get(applied.kind, default):
                     alerts[alert] = 0
 
-    if len(alerts) > 1:  # an operator's action comes with its notice, and should ring once
+    if len(alerts) > 1:  # an operator's action is accompanied by a notice, but the phone should only ring once
         alerts.pop(Alert.MESSAGE, None)
     return alerts
 
 
 def _is_unexpected(offline: CourierOffline) -> bool:
-    """Return whether a shift has probably ended without the courier's knowledge."""
+    """Return whether the shift probably ended without the courier's knowledge."""
     return offline.reason == SILENT_PHONE or offline.shift.needs_check
 
 

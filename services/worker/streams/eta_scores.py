@@ -11,18 +11,18 @@ from dispatcher.market.job_model.stops import FIRST, LAST, ready_us
 from dispatcher.market.queries.tracking import ShownCourier
 from gig.v1 import job_pb2 as job_pb
 
-# The label for ETAs that were shown up to this many seconds before the arrival.
+# Bucket labels, keyed by the maximum number of seconds between showing an ETA and the actual arrival.
 REMAINING = {120: "0-2 min", 300: "2-5 min", 900: "5-15 min", inf: "over 15 min"}
-# An app that polls often does not count more than others.
+# Sampling at a fixed rate stops apps that poll frequently from skewing the scores.
 SAMPLE_EVERY_S = 60
 
 
 class EtaScores:
-    """Calls ``observe`` with the label of the remaining time and the absolute error in seconds, for each sample."""
+    """Samples ETAs and passes each one's time-to-arrival label and absolute error in seconds to ``observe``."""
 
     def __init__(self, observe: Callable[[str, float], None]) -> None:
         self._observe = observe
-        # By job and rank of the stop: when an ETA was shown and what it was, in Unix seconds.
+        # (time shown, ETA) pairs in Unix seconds, keyed by job ID and stop index.
         self._samples: dict[tuple[str, int], list[tuple[int, int]]] = {}
 
     def add(self, views: Mapping[str, ShownCourier], now_us: int) -> None:
@@ -36,7 +36,7 @@ class EtaScores:
                 samples.append((now_s, eta_s))
 
     def score(self, job: job_pb.Job) -> None:
-        """Score the samples of a job that was completed, and discard those of one that otherwise lost its courier."""
+        """Score a completed job's samples, or discard them if the job was unassigned or ended in any other way."""
         if job.state in HELD:
             return
 

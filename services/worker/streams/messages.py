@@ -25,18 +25,18 @@ from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from services.worker.host.applied_event import AppliedEvent
 
-# --- Messages of an event
+# --- Building messages
 
-# The largest number of messages after one event. Their numbers are sequence * NUMBERS_PER_EVENT + 0, 1, ...
+# Maximum number of messages per event. They are numbered from sequence * NUMBERS_PER_EVENT upwards.
 NUMBERS_PER_EVENT = 8
 
 Message = courier_pb.ConnectResponse
-# A courier's id and a message without its number, or None if the event causes no message.
+# A courier ID and an unnumbered message, or None if the event does not generate a message.
 CourierMessage = tuple[str, Message] | None
 
 
 def build_messages(applied: AppliedEvent) -> Iterator[tuple[str, Message]]:
-    """Yield (courier id, message) for each message that an event causes."""
+    """Yield (courier ID, message) for each message that an event generates."""
     number = applied.event.sequence * NUMBERS_PER_EVENT
     build = _MESSAGES.get(applied.kind)
     courier_message = None
@@ -81,7 +81,7 @@ def _confirmation_requested(body: events_pb.ConfirmationRequested) -> CourierMes
 
 
 def _reservation_ended(body: events_pb.ReservationEnded) -> CourierMessage:
-    """Return a notice, unless the courier has given the job back."""
+    """Build a notice that a reservation has ended, unless the courier handed the job back."""
     if body.postings.legs:  # the courier is compensated
         text = sentences.explain_late_reservation_end(body, sum_earnings(body.postings, body.courier_id))
     elif body.decision_id:
@@ -100,7 +100,7 @@ def _reservation_ended(body: events_pb.ReservationEnded) -> CourierMessage:
 
 
 def _change_accepted(body: events_pb.ChangeAccepted) -> CourierMessage:
-    """Return the change if the courier has to answer, or a notice for an employee. Others appear with the job."""
+    """Ask the courier to answer a change, or notify them if paid by the hour. Otherwise the job update is enough."""
     if body.change.state == job_pb.JOB_CHANGE_STATE_ASKED:
         return body.change.courier_id, Message(change=body.change)
     if not body.paid_by_hour:
@@ -115,7 +115,7 @@ def _change_answered(body: events_pb.ChangeAnswered) -> CourierMessage:
 
 
 def _job_released(body: events_pb.JobReleased) -> CourierMessage:
-    """Return a notice if the market took the job back for lack of capacity."""
+    """Build a notice if the job was unassigned because the vehicle had no room for it."""
     if not body.no_room:
         return None
 
@@ -127,7 +127,7 @@ def _job_released(body: events_pb.JobReleased) -> CourierMessage:
 
 
 def _job_failed(body: events_pb.JobFailed) -> CourierMessage:
-    """Return a notice if the market ended the job for lost contact, which is a decision about the courier."""
+    """Build a notice if the job was failed automatically after lost contact, which is a contestable decision."""
     if body.by != job_pb.ACTOR_RULE or not body.decision_id:
         return None
 
@@ -165,14 +165,14 @@ def _review_decided(body: events_pb.ReviewDecided) -> CourierMessage:
 
 
 def _nudge(body: events_pb.NudgeSent) -> CourierMessage:
-    if is_advice(body.nudge):  # the response to the courier's call contains it
+    if is_advice(body.nudge):  # already returned in the response to the courier's request
         return None
     notice = courier_pb.Notice(text=sentences.describe_nudge(body.nudge), nudge=body.nudge)
     return body.nudge.courier_id, Message(notice=notice)
 
 
 def _operator_acted(body: events_pb.OperatorActed) -> CourierMessage:
-    """Return a notice for the courier whom an intervention concerns, unless the next event causes one."""
+    """Build a notice for the courier affected by an intervention, unless a change of standing will notify them."""
     courier_id = body.intervention.courier_id
     if not courier_id or body.intervention.changes_standing:
         return None
@@ -190,7 +190,7 @@ def _offline(body: events_pb.CourierOffline) -> CourierMessage:
     return body.courier_id, Message(notice=courier_pb.Notice(text="You are offline now.", decision_id=decision_id))
 
 
-# Events whose notice names a time. Their function also gets the market's time zone.
+# Events whose notice includes a time. Their builders take the market's time zone as a second argument.
 _WITH_TIMES = frozenset({"documents_expiring"})
 _MESSAGES: dict[str, Callable[..., CourierMessage]] = require_exhaustive(
     {
@@ -221,26 +221,26 @@ _MESSAGES: dict[str, Callable[..., CourierMessage]] = require_exhaustive(
 
 # --- Recent messages
 
-# The maximum number of messages that are kept in total.
+# Maximum number of buffered messages across all couriers.
 MAX_RECENT_MESSAGES = 10_000
-# The maximum number of messages that a courier gets again.
+# Maximum number of messages redelivered to one courier.
 MAX_PER_COURIER = 64
 # The maximum age of a message, in market time.
 MAX_AGE_US = 600 * SECOND
-# How many of the latest events a load reads to rebuild their messages, even if the snapshot already contains them.
+# How many recent events are read on load to rebuild their messages, even if the snapshot already includes them.
 RECENT_EVENTS = 1_000
 
 
 class RecentMessages:
-    """Keeps messages by courier. The oldest are dropped first."""
+    """A bounded buffer of messages, grouped by courier. The oldest messages are evicted first."""
 
     def __init__(self) -> None:
         self._by_courier: dict[str, deque[Message]] = {}
-        # Time and courier of each message, in order.
+        # The time and courier ID of each message, oldest first.
         self._order: deque[tuple[int, str]] = deque()
 
     def add(self, applied: AppliedEvent) -> list[tuple[str, Message]]:
-        """Keep the messages that an event causes, and return them with their couriers."""
+        """Buffer the messages that an event generates and return them as (courier ID, message) pairs."""
         time_us = timestamp_us(applied.event.time)
         new_messages = list(build_messages(applied))
         for courier_id, message in new_messages:
@@ -252,23 +252,23 @@ class RecentMessages:
         return new_messages
 
     def get_latest(self, courier_id: str) -> list[Message]:
-        """Return the latest messages to a courier, in order."""
+        """Return a courier's most recent messages, oldest first."""
         return list(self._by_courier.get(courier_id, ()))[-MAX_PER_COURIER:]
 
     def after(self, number: int) -> Iterator[tuple[str, Message]]:
-        """Yield the messages with a higher number and their couriers, in order for each courier."""
+        """Yield (courier ID, message) for each message after ``number``, preserving each courier's order."""
         for courier_id, queue in self._by_courier.items():
             for message in queue:
                 if message.number > number:
                     yield courier_id, message
 
     def drop(self, courier_id: str) -> None:
-        """Forget the messages to a courier."""
+        """Discard a courier's buffered messages."""
         if self._by_courier.pop(courier_id, None) is not None:
             self._order = deque(entry for entry in self._order if entry[1] != courier_id)
 
     async def redact(self, erased: Erased) -> None:
-        """Remove an erased client from the messages."""
+        """Redact an erased client's data from the buffered messages."""
         for queue in list(self._by_courier.values()):
             for message in queue:
                 if message.HasField("job") and message.job.client_id == erased.person_id:

@@ -13,19 +13,19 @@ from services.calls.errors import FailedCall
 from services.calls.worker import Outbox
 from services.worker.streams.connection import Connection
 
-# The largest number of messages that may wait for the app. With more, the stream ends, and the app resumes it.
+# Maximum number of messages queued for an app. On overflow, the stream is closed and the app has to resume it.
 MAX_WAITING = 256
-# Seconds after which an app that has not read its messages may connect again.
+# Seconds that an app should wait before reconnecting after an overflow.
 RETRY_S = 1.0
 
-# Opens a connection of a courier's app.
+# Opens a connection for a courier's app.
 Connect = Callable[[Call[courier_pb.Hello], Outbox], Connection]
 
 
 async def stream_offers(
     connect: Connect, call: Call[courier_pb.WatchOffersRequest]
 ) -> AsyncGenerator[courier_pb.WatchOffersResponse, None]:
-    """Yield the welcome, the missed messages, and then each new one. Raises TakenOver if another stream takes over."""
+    """Yield the welcome message, any missed messages, then new ones. Raises TakenOver if another stream takes over."""
     request = call.request
     hello = courier_pb.Hello(
         courier_id=request.courier_id, resume_token=request.resume_token, last_received=request.last_received
@@ -43,7 +43,7 @@ async def stream_offers(
 
 
 class _Messages:
-    """The messages that wait for the app. Implements services.calls.worker.Outbox."""
+    """A queue of outgoing messages for one app. Implements services.calls.worker.Outbox."""
 
     def __init__(self) -> None:
         self._waiting: deque[courier_pb.ConnectResponse] = deque()
@@ -65,7 +65,7 @@ class _Messages:
             self._changed.set()
 
     async def next(self) -> courier_pb.ConnectResponse | None:
-        """Return the next message, or None at the end. Raises the error with which the stream ends."""
+        """Return the next message, or None once the stream is closed. If it was closed with an error, raise that."""
         while not self._waiting and not self._ended:
             self._changed.clear()
             await self._changed.wait()

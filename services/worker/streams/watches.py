@@ -22,32 +22,32 @@ from services.worker.streams.eta_scores import EtaScores
 
 # --- Watches
 
-# The largest number of changes that wait for a watcher. Beyond it, the oldest are dropped. Each contains the whole job.
+# Maximum number of updates queued per watcher. The oldest are dropped on overflow, as each contains the whole job.
 MAX_QUEUED_UPDATES = 64
-# The shortest market time between two positions of a courier that a watcher gets.
+# Minimum market time between courier position updates to a watcher.
 UPDATE_EVERY_US = 5 * SECOND
-# Watched jobs are updated in slices of this size, each followed by a pause this many times as long. Large markets
-# therefore send positions less often. The pause is long because sending the updates costs more than computing them.
+# Watched jobs are updated in slices, each followed by a pause PAUSE_PER_WORK times as long as the slice took, so large
+# markets send positions less often. The pause is long because sending the updates costs more than computing them.
 SLICE_SIZE = 20
 PAUSE_PER_WORK = 15
 
 
 @dataclass(frozen=True, slots=True)
 class JobUpdate:
-    """A change that a watcher gets.
+    """An update sent to a job's watchers.
 
     Attributes:
-        job: The changed job, or None if only its courier has moved.
-        courier: The job's courier, or None without one.
+        job: The updated job, or None if only the courier's position or ETA has changed.
+        courier: The job's courier, or None if it is unassigned.
     """
 
     job: job_pb.Job | None
     courier: job_pb.JobCourier | None
 
     def apply_to(self, job: job_pb.Job) -> job_pb.Job | None:
-        """Return the job with this update, or None if it is older than the job."""
+        """Return a copy of the job with this update applied, or None if the update is stale."""
         if self.job is None:
-            if job.state not in HELD:  # the change that began or ended the courier's work is still to come
+            if job.state not in HELD:  # the update that assigns or unassigns the courier has not arrived yet
                 return None
         elif self.job.sequence <= job.sequence:
             return None
@@ -63,7 +63,7 @@ Updates = asyncio.Queue[JobUpdate | None]
 
 @dataclass(slots=True)
 class _WatchedJob:
-    """The queues of a job's watchers, the courier that they saw last, and when (market time in microseconds)."""
+    """A job's watcher queues, plus the last courier view sent and its market time in microseconds."""
 
     last_view: ShownCourier | None
     last_view_us: int
@@ -71,13 +71,13 @@ class _WatchedJob:
 
 
 class JobWatches:
-    """The open watches of a market's jobs.
+    """The active subscriptions to a market's jobs.
 
     Args:
-        couriers: Returns the couriers of jobs, as clients see them.
+        couriers: Returns the client-facing view of each given job's courier.
         clock: The market's clock.
-        wake: Called when a watch begins.
-        scores: Receives every changed job.
+        wake: Called when a watcher subscribes.
+        scores: The ETA scorer, which is notified of every job change.
     """
 
     def __init__(
@@ -95,7 +95,7 @@ class JobWatches:
 
     @contextmanager
     def watch(self, job_id: str) -> Iterator[Updates]:
-        """Return a queue that receives each update of the job, and None when the server stops."""
+        """Subscribe to a job, yielding a queue that receives each update and then None on shutdown."""
         updates: Updates = asyncio.Queue(MAX_QUEUED_UPDATES)
         watch = self._jobs.get(job_id)
         if watch is None:
@@ -125,9 +125,9 @@ class JobWatches:
             _put(updates, update)
 
     async def update_couriers(self) -> None:
-        """Send what has changed about the couriers of watched jobs since UPDATE_EVERY_US ago.
+        """Send changed courier positions and ETAs to watchers, at most once every UPDATE_EVERY_US per job.
 
-        ETAs that have changed a lot are sent at once. Skip watchers who have not read the last update.
+        Large ETA changes bypass the throttle. Watchers that have not read their previous update are skipped.
         """
         async for job_ids in Steps(PAUSE_PER_WORK).slices(self._jobs, SLICE_SIZE):
             self._update_slice([job_id for job_id in job_ids if job_id in self._jobs])
@@ -155,7 +155,7 @@ class JobWatches:
         return len(self._jobs)
 
     def end(self) -> None:
-        """End all watches, because the server stops."""
+        """Close all subscriptions on shutdown."""
         for watch in self._jobs.values():
             for updates in watch.queues:
                 _put(updates, None)
@@ -171,7 +171,7 @@ def _put(updates: Updates, update: JobUpdate | None) -> None:
 
 
 class CourierViews:
-    """Adds the courier to the jobs that clients and operators see."""
+    """Adds courier details to the jobs shown to clients and operators."""
 
     def __init__(self, couriers: JobCouriers, clock: MarketClock, failures: Failures, scores: EtaScores) -> None:
         self._scores = scores
@@ -180,7 +180,7 @@ class CourierViews:
         self._failures = failures
 
     def get_views(self, job_ids: Collection[str], *, as_planned: bool = False) -> dict[str, ShownCourier]:
-        """Return the current view of each job's courier, as JobCouriers does. Omit jobs without a courier."""
+        """Return the current view of each job's courier from JobCouriers, omitting unassigned jobs."""
         try:
             views = self._couriers.track(job_ids, self._clock.now(), as_planned=as_planned)
         except Exception as error:  # a damaged job or courier can raise any exception
@@ -198,7 +198,7 @@ class CourierViews:
         return views
 
     def add_to(self, jobs: Iterable[job_pb.Job], *, with_position: bool = True, as_planned: bool = False) -> None:
-        """Add the courier to each job of a response that has one, in place."""
+        """Fill in the ``courier`` field of each assigned job in a response."""
         held_jobs = {job.job_id: job for job in jobs if job.state in HELD}
         for job_id, view in self.get_views(held_jobs, as_planned=as_planned).items():
             courier = held_jobs[job_id].courier

@@ -45,7 +45,7 @@ QUARANTINED = oversight_pb.ATTENTION_KIND_QUARANTINED
 STUCK_JOB = oversight_pb.ATTENTION_KIND_STUCK_JOB
 LOST_CONTACT = oversight_pb.ATTENTION_KIND_LOST_CONTACT
 STALE_POSITION = oversight_pb.ATTENTION_KIND_STALE_POSITION
-# The largest number of stale positions in the list. The metric counts all of them.
+# Maximum number of stale positions to list. The metric still counts all of them.
 MAX_STALE_POSITIONS = 1_000
 SENTENCES = {
     oversight_pb.ATTENTION_KIND_GOODS_KEPT: (
@@ -82,7 +82,7 @@ SENTENCES = {
 
 
 def find_people_concerned(sources: OverviewSources, items: Iterable[oversight_pb.AttentionItem]) -> Iterator[str]:
-    """Yield the ids of the people whom the items concern, as their subject or through a job or review."""
+    """Yield the IDs of the people involved in the items, either directly or through a job or review."""
     market = sources.runtime.market
     people = {incident.describe(market)[0] for incident in _list_incidents(sources) if incident.item.names_people()}
 
@@ -101,9 +101,9 @@ def find_people_concerned(sources: OverviewSources, items: Iterable[oversight_pb
 
 
 def count_items(sources: OverviewSources) -> dict[str, int]:
-    """Return the number of items by the lower-case name of their kind. Every kind has a key.
+    """Count the items of every kind, keyed by lower-case kind name and including zero counts.
 
-    Alerts are not counted, because they can follow from these numbers.
+    Prometheus alerts are not counted, because these counts can themselves trigger alerts.
     """
     by_kind: Counter[int] = Counter(item.kind for item in find_rare_items(sources))
     by_kind[STALE_POSITION] = len(sources.runtime.positions.find_old_positions(sources.runtime.clock.now()))
@@ -111,7 +111,7 @@ def count_items(sources: OverviewSources) -> dict[str, int]:
 
 
 def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield the items of all kinds except stale positions, which may be many after a restart."""
+    """Yield all items except Prometheus alerts and stale positions, which can be numerous after a restart."""
     urgent_items = [
         *(_build_incident_item(incident, sources.runtime.market) for incident in _list_incidents(sources)),
         *_find_proposals(sources.runtime.market),
@@ -123,7 +123,7 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
     ]
     yield from urgent_items
 
-    # One item for each job: the most urgent one.
+    # List each job only once, under its most urgent item.
     listed_ids = {job_id for item in urgent_items for job_id in (item.subject, *item.job_ids)}
     for item in (*_find_waits_for_people(sources), *_find_late_pickups(sources)):
         if item.subject not in listed_ids:
@@ -223,7 +223,7 @@ def _find_kept_goods(market: Market) -> Iterator[oversight_pb.AttentionItem]:
 
 
 def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield the shifts by the hour that go on without a sign of work, and each courier's last one if it is marked."""
+    """Yield an item for each hourly courier who is on shift but long inactive, or whose last shift needs checking."""
     market = runtime.market
     for courier in queries.hourly_couriers(market):
         last_shift = courier.timekeeping.last_shift
@@ -246,7 +246,7 @@ def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.Atten
 
 
 def _find_setbacks(market: Market) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item for each closed door and expired booking, and one for the jobs handed back for one reason."""
+    """Yield an item per failed stop or expired booking, and group handed-back jobs by courier and reason."""
     groups: dict[tuple[str, str, str], list[StopReported]] = {}
     for setback in queries.setbacks(market):
         job_id = setback.job_id if setback.nobody_there or setback.step or not setback.courier_id else ""
@@ -292,7 +292,7 @@ def _find_waits_for_people(sources: OverviewSources) -> Iterator[oversight_pb.At
         since_us = timestamp_us(job.place_time)
         yield _build_jobs_item(market, oversight_pb.ATTENTION_KIND_NO_VEHICLE, [job.job_id], "", since_us)
 
-    # A job that is late already has an item of that kind.
+    # Jobs that are already late are listed as late jobs instead.
     for job in queries.planned_late_jobs(market, now_us)[:MAX_LATE_JOBS]:
         if queries.due_us(market, job) >= now_us - sources.limits.late_us:
             since_us = timestamp_us(job.place_time)
@@ -355,7 +355,7 @@ def _build_reports_item(
 
 
 def _find_stale_positions(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield couriers online who get no offers because their position is too old. The oldest positions come first."""
+    """Yield an item for each online courier whose position is too stale to receive offers, oldest first."""
     market = sources.runtime.market
     now = sources.runtime.clock.now()
     index = sources.runtime.positions.index
@@ -382,7 +382,7 @@ def _find_stale_positions(sources: OverviewSources) -> Iterator[oversight_pb.Att
 
 
 def _list_incidents(sources: OverviewSources) -> list[Incident]:
-    """Return the quarantined items, without couriers who have left since the last round."""
+    """Return the quarantine incidents, except those involving couriers who went offline since the last round."""
     incidents = [incident for quarantine in sources.quarantines for incident in quarantine.incidents.values()]
     online = queries.online_couriers(sources.runtime.market)
     return [incident for incident in incidents if all(number in online for number in incident.item.couriers)]
@@ -401,21 +401,21 @@ def _build_incident_item(incident: Incident, market: Market) -> oversight_pb.Att
 
 # --- Order
 
-# Bits of a time in microseconds, up to the year 4253.
+# Enough bits for a Unix time in microseconds, up to the year 4253.
 TIME_BITS = 56
-# A lower number comes first.
+# Lower numbers are more urgent.
 URGENCY = require_exhaustive(
     {
-        # Nobody is served.
+        # The whole market may be affected.
         oversight_pb.ATTENTION_KIND_STALE_ROUNDS: 0,
         oversight_pb.ATTENTION_KIND_QUARANTINED: 1,
         oversight_pb.ATTENTION_KIND_ALERT: 2,
-        # Somebody or something is on board.
+        # A passenger or goods are on board.
         oversight_pb.ATTENTION_KIND_LOST_CONTACT: 3,
         oversight_pb.ATTENTION_KIND_LATE_REPORT: 3,
         oversight_pb.ATTENTION_KIND_NOBODY_THERE: 3,
         oversight_pb.ATTENTION_KIND_NOT_DELIVERED: 3,
-        # A client waits.
+        # A client is waiting.
         oversight_pb.ATTENTION_KIND_HANDED_BACK: 4,
         oversight_pb.ATTENTION_KIND_UNSERVED_BOOKING: 4,
         oversight_pb.ATTENTION_KIND_NO_VEHICLE: 5,
@@ -449,7 +449,7 @@ URGENCY = require_exhaustive(
 
 
 def urgency_key(item: oversight_pb.AttentionItem) -> tuple[int, str]:
-    """Return the sort key of an item: its urgency and time as one number, and its id."""
+    """Return an item's sort key: its urgency and time packed into one integer, followed by its ID."""
     return URGENCY[item.kind] << TIME_BITS | max(timestamp_us(item.since), 0), item.id
 
 
@@ -465,7 +465,7 @@ class AttentionList:
     async def items(
         self, steps: Steps, kind: oversight_pb.AttentionKind.ValueType = oversight_pb.ATTENTION_KIND_UNSPECIFIED
     ) -> list[oversight_pb.AttentionItem]:
-        """Return all items, or those of a kind, the most urgent first."""
+        """Return the items, most urgent first, optionally filtered by kind."""
         all_kinds = kind == oversight_pb.ATTENTION_KIND_UNSPECIFIED
         alerts: Sequence[oversight_pb.AttentionItem] = ()
         if all_kinds or kind == oversight_pb.ATTENTION_KIND_ALERT:
@@ -480,8 +480,8 @@ class AttentionList:
         return sorted((item for item in items if all_kinds or item.kind == kind), key=urgency_key)
 
     async def explain(self, steps: Steps, items: Iterable[oversight_pb.AttentionItem]) -> None:
-        """Add to the sentences of long waits why no courier takes the job."""
+        """Append to each long-wait item's sentence an explanation of why the job is still unassigned."""
         for item in items:
             if item.kind == oversight_pb.ATTENTION_KIND_LONG_WAIT:
                 item.sentence = f"{item.sentence} {self._waits.get(item.subject)}".rstrip()
-                await steps.pause()  # each explanation compares the job with all couriers online
+                await steps.pause()  # each explanation checks the job against every online courier

@@ -43,15 +43,14 @@ log = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class AttentionLimits:
-    """The thresholds of the attention list. Durations are in microseconds.
+    """Thresholds for the attention list. Durations are in microseconds.
 
     Attributes:
-        long_wait_us: Jobs that wait longer for a courier need attention.
-        late_us: How much later than promised a job may be.
+        long_wait_us: How long a job may wait for a courier before it needs attention.
+        late_us: How far past its promised time a job may run before it needs attention.
         review_warning_us: How long before its deadline a review needs attention.
-        prometheus_url: The URL of the Prometheus server whose firing alerts are listed; empty for none.
-        backups: How the server's backups go, if it makes any.
-        disks: The disks that the server writes to.
+        prometheus_url: The Prometheus server to read firing alerts from, or empty to disable alerts.
+        backups: The server's backup status, or None if backups are disabled.
     """
 
     long_wait_us: int = 300 * SECOND
@@ -63,7 +62,7 @@ class AttentionLimits:
 
     @classmethod
     def from_settings(cls, settings: Settings, backups: BackupStatus | None = None, disks: Sequence[Disk] = ()) -> Self:
-        """Return the limits that the settings name."""
+        """Build the limits from the server's settings."""
         return cls(
             long_wait_us=round(settings.long_wait_seconds * SECOND),
             late_us=round(settings.late_seconds * SECOND),
@@ -79,7 +78,7 @@ DEFAULT_LIMITS = AttentionLimits()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OverviewSources:
-    """The components of a market that the attention list and the desk's overview read."""
+    """The market components that feed the attention list and the desk's overview."""
 
     runtime: MarketRuntime
     limits: AttentionLimits
@@ -94,16 +93,16 @@ class OverviewSources:
 # --- Alerts
 
 
-# Wall seconds for which a response is cached.
+# How long a Prometheus response is cached, in wall-clock seconds.
 REUSE_ALERTS_S = 10.0
-# Wall seconds that a list waits for a new response.
+# How long to wait for a fresh response before using the cached one, in wall-clock seconds.
 PATIENCE_S = 0.3
-# The timeout of a request, in wall seconds.
+# The request timeout, in wall-clock seconds.
 REQUEST_LIMIT_S = 5.0
 
 
 class FiringAlerts:
-    """The alerts of a market. Without a ``prometheus_url`` there are none."""
+    """A cache of a market's firing Prometheus alerts. Always empty if ``prometheus_url`` is not set."""
 
     def __init__(self, sources: OverviewSources) -> None:
         self._sources = sources
@@ -114,7 +113,7 @@ class FiringAlerts:
         self._read_task: asyncio.Task[None] | None = None
 
     async def items(self) -> Sequence[oversight_pb.AttentionItem]:
-        """Return the firing alerts as known now. A request goes on in the background if Prometheus is slow."""
+        """Return the firing alerts. If Prometheus is slow, return the cached ones and refresh in the background."""
         if self._url and monotonic() > self._read_s + REUSE_ALERTS_S:
             if self._read_task is None:
                 self._read_task = asyncio.create_task(self._read())
@@ -133,7 +132,7 @@ class FiringAlerts:
 
             self._items = [self._to_item(alert) for alert in body["data"]["alerts"] if self._is_firing_here(alert)]
             self._is_failing = False
-        except Exception as error:  # another server can send anything, and the rest of the list must not depend on it
+        except Exception as error:  # an external server can return anything, which must not break the rest of the list
             if not self._is_failing:
                 log.warning("the alerts of Prometheus cannot be read: %s", redact_error(error))
             self._is_failing = True
@@ -175,13 +174,13 @@ class FiringAlerts:
 
 # --- Reviews, erasures, rounds, the clock and routers
 
-# Rounds are stale if none has run for this many wall seconds and for this many batch windows.
+# Rounds are stale once none has run for STALE_AFTER_S wall-clock seconds or STALE_WINDOWS batch windows, if longer.
 STALE_AFTER_S = 30.0
 STALE_WINDOWS = 10
 
 
 def find_reviews_due(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield the reviews whose deadline is near or has passed."""
+    """Yield an item for each review that is due soon or overdue."""
     now_us = sources.runtime.clock.now()
     limit_us = sources.limits.review_warning_us
     for review in queries.reviews(sources.runtime.market).values():
@@ -206,7 +205,7 @@ def find_reviews_due(sources: OverviewSources) -> Iterator[oversight_pb.Attentio
 
 
 def find_postponed_erasures(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield the requests for erasure that are not carried out yet, each with its legal deadline."""
+    """Yield an item for each pending erasure request, including its legal deadline."""
     market = sources.runtime.market
     now_us = sources.runtime.clock.now()
     for person_id in queries.postponed_erasures(market):
@@ -234,7 +233,7 @@ def find_postponed_erasures(sources: OverviewSources) -> Iterator[oversight_pb.A
 
 
 def find_rate_warnings(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item if the policy has expired or unconfirmed rates today. It counts from the start of the day."""
+    """Yield an item, dated from the start of today, if any of the policy's rates are expired or unconfirmed."""
     zone = queries.time_zone(runtime.market)
     today = to_local_day(runtime.clock.now(), zone)
     if sentence := describe_doubtful_rates(queries.policy(runtime.market), str(today)):
@@ -247,7 +246,7 @@ def find_rate_warnings(runtime: MarketRuntime) -> Iterator[oversight_pb.Attentio
 
 
 def find_stale_rounds(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item if jobs wait and couriers are free, but no round has run for a long time."""
+    """Yield an item if no round has run for a long time despite waiting jobs and free couriers."""
     market = sources.runtime.market
     now_us = sources.runtime.clock.now()
     waits = queries.find_longest_waits(market, 1, now_us)
@@ -286,7 +285,7 @@ def find_clock_skew(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionIt
 
 
 def find_routers_down(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item for each server of the market's router that is down."""
+    """Yield an item for each of the market's routing servers that is down."""
     runtime = sources.runtime
     router = sources.runtime.routes.router
     if router is None:
@@ -311,14 +310,14 @@ def find_routers_down(sources: OverviewSources) -> Iterator[oversight_pb.Attenti
 
 # --- Backups and disks
 
-# Wall seconds after which the newest backup is too old.
+# Maximum acceptable age of the latest backup, in wall-clock seconds.
 MAX_BACKUP_AGE_S = 3 * 3600
-# How long a restore stays in the list.
+# How long the notice about a restore stays on the list.
 RESTORE_NOTICE_US = 3 * 24 * 3600 * SECOND
 
 
 def find_backup_problems(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item if the last backup has failed, or the newest one is too old."""
+    """Yield an item if the last backup failed or the latest successful one is too old."""
     status = sources.limits.backups
     if status is None:
         return
@@ -341,7 +340,7 @@ def find_backup_problems(sources: OverviewSources) -> Iterator[oversight_pb.Atte
 
 
 def find_low_disks(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item for each folder of the server whose disk is almost full."""
+    """Yield an item for each server directory whose disk is almost full."""
     for disk in sources.limits.disks:
         if disk.is_low:
             effect = "backups fail" if disk.setting == "backups" else "the server cannot save its data"
@@ -359,7 +358,7 @@ def find_low_disks(sources: OverviewSources) -> Iterator[oversight_pb.AttentionI
 
 
 def find_recent_restore(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item if the market was restored from a backup in the last days."""
+    """Yield an item if the market was restored from a backup within the last three days."""
     gap = queries.restore_gap(runtime.market)
     if gap is None or runtime.clock.now() > gap[1] + RESTORE_NOTICE_US:
         return
@@ -379,17 +378,17 @@ def find_recent_restore(runtime: MarketRuntime) -> Iterator[oversight_pb.Attenti
 
 # --- Late and waiting jobs
 
-# The largest number of jobs of each kind in the list.
+# Maximum number of jobs to list per kind.
 MAX_LATE_JOBS = 1_000
 MAX_LONG_WAITS = 10
-# Wall seconds for which an explanation is cached. Each compares the job with all couriers online.
+# How long an explanation is cached, in wall-clock seconds. Computing one checks the job against every online courier.
 REUSE_S = 15.0
 
 
 def find_late_jobs(sources: OverviewSources, listed_ids: Collection[str]) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield the jobs past their promised arrival, the latest first, except those in ``listed_ids``.
+    """Yield an item for each job past its promised arrival time, most overdue first, skipping ``listed_ids``.
 
-    After a start, jobs can be missing for a moment.
+    Some jobs may be missing briefly after startup.
     """
     sources.live_jobs.refresh()
     market = sources.runtime.market
@@ -397,7 +396,7 @@ def find_late_jobs(sources: OverviewSources, listed_ids: Collection[str]) -> Ite
     rows = sources.live_jobs.known_rows()
 
     promises_us = rows[:, Column.PROMISE_US]
-    # Unused rows have the state 0.
+    # Unused rows have state 0.
     late = np.flatnonzero((rows[:, Column.STATE] > 0) & (promises_us < now_us - sources.limits.late_us))
 
     for row in late[np.argsort(promises_us[late], kind="stable")][:MAX_LATE_JOBS].tolist():
@@ -422,7 +421,7 @@ def find_late_jobs(sources: OverviewSources, listed_ids: Collection[str]) -> Ite
 
 
 def find_long_waits(sources: OverviewSources, listed_ids: Collection[str]) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield the jobs that have waited longest for a courier, except those in ``listed_ids``."""
+    """Yield items for the jobs that have waited longest for a courier, skipping ``listed_ids``."""
     market = sources.runtime.market
     now_us = sources.runtime.clock.now()
     for since_us, job_id in queries.find_longest_waits(market, MAX_LONG_WAITS, now_us - sources.limits.long_wait_us):
@@ -437,15 +436,15 @@ def find_long_waits(sources: OverviewSources, listed_ids: Collection[str]) -> It
 
 
 class WaitExplanations:
-    """Explains why jobs wait, as ExplainWait does."""
+    """Explains why jobs are still waiting, like ExplainWait, and caches the results."""
 
     def __init__(self, runtime: MarketRuntime) -> None:
         self._runtime = runtime
-        # By job: the explanation, and when it was made, in wall seconds.
+        # Maps each job ID to its explanation and the monotonic time when it was computed.
         self._cache: dict[str, tuple[str, float]] = {}
 
     def get(self, job_id: str) -> str:
-        """Return why a job waits, or an empty string if it no longer does."""
+        """Explain why a job is waiting, or return an empty string if it is no longer waiting."""
         now_s = monotonic()
         self._cache = {name: entry for name, entry in self._cache.items() if entry[1] > now_s - REUSE_S}
         if job_id not in self._cache:

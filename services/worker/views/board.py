@@ -30,18 +30,18 @@ from services.worker.views.job_list import list_ended_jobs
 
 # --- The board
 
-# The states of the jobs in each group, unless they are late.
+# The job states in each group. Late jobs go in a separate group regardless of state.
 STATES: Mapping[lists_pb.JobGroupKind.ValueType, frozenset[int]] = {
     lists_pb.JOB_GROUP_KIND_WAITING: frozenset({lifecycle.QUEUED}),
     lists_pb.JOB_GROUP_KIND_OFFERED: frozenset({lifecycle.OFFERED}),
     lists_pb.JOB_GROUP_KIND_EN_ROUTE: lifecycle.HELD,
     lists_pb.JOB_GROUP_KIND_SCHEDULED: frozenset({lifecycle.SCHEDULED}),
 }
-# The minimum wall seconds between two boards.
+# Minimum interval between board refreshes, in wall-clock seconds.
 EVERY_S = 1.0
-# The maximum wall seconds between two boards.
+# Maximum interval between board refreshes, in wall-clock seconds.
 MAX_EVERY_S = 5.0
-# A board that takes long comes less often, so that it uses this share of the time.
+# Expensive boards are refreshed less often, so that they use only this fraction of the event loop's time.
 MAX_LOOP_SHARE = 1 / 100
 _JOB_FIELDS = frozenset(
     {"job_id", "number", "state", "sequence", "client_id", "courier_id", "place_time", "promise_time", "end_time"}
@@ -51,7 +51,7 @@ _STOP_FIELDS = frozenset({"stop_id", "purpose", "state", "place", "after", "befo
 
 
 class Board:
-    """The board of one viewer. ``size`` limits the jobs of each group, and the couriers."""
+    """One viewer's board. ``size`` limits both the number of jobs per group and the number of couriers."""
 
     def __init__(
         self, runtime: MarketRuntime, live: LiveJobs, sessions: Sessions, couriers: CourierViews, size: int
@@ -63,7 +63,7 @@ class Board:
         self._size = size
 
     async def watch(self) -> AsyncGenerator[lists_pb.WatchBoardResponse, None]:
-        """Yield the board now, and whenever it has changed. Raises MarketUnavailable when the market stops."""
+        """Yield the current board, then again whenever it changes. Raises MarketUnavailable when the market stops."""
         last_content = None
         while self._runtime.accepting:
             steps = Steps()
@@ -77,7 +77,7 @@ class Board:
         raise MarketUnavailable("NOT_ACCEPTING", "the market is starting or stopping: watch the board again")
 
     async def read(self, steps: Steps) -> lists_pb.WatchBoardResponse:
-        """Return the board, once all that it shows is durable."""
+        """Build the board and return it once everything on it is durable."""
         ended = await self._fetch_done_today()
         await self._live.rows()
         await steps.pause()
@@ -112,7 +112,7 @@ class Board:
         board_job_ids += [job_id for tour in board.tours for job_id in tour.job_ids]
         jobs = {job_id: job for job_id in board_job_ids if (job := queries.jobs(market).get(job_id))}
 
-        ended = [job for job in ended if job.job_id not in jobs]  # an operator can bring an expired job back
+        ended = [job for job in ended if job.job_id not in jobs]  # an operator can revive an expired job
         board.groups.add(kind=lists_pb.JOB_GROUP_KIND_DONE, job_ids=[job.job_id for job in ended], count=len(ended))
         board.jobs.extend(map(_summarise_job, (*jobs.values(), *ended)))
         self._couriers.add_to(board.jobs, with_position=False, as_planned=True)
@@ -136,7 +136,7 @@ class Board:
             break_start_time=record.break_start_time if record.HasField("break_start_time") else None,
         )
 
-        # Leave out the age of the position. Otherwise every board would differ from the last one, and be sent.
+        # Omit the position's age. Otherwise the board would always differ from the previous one and be resent.
         position = None
         if live is not None:
             position = courier_pb.LivePosition(
@@ -149,10 +149,10 @@ class Board:
 
 
 def group_jobs(rows: Ints, now_us: int) -> Iterator[tuple[lists_pb.JobGroupKind.ValueType, Ints]]:
-    """Yield each group of jobs in progress with the numbers of its rows, the most urgent first."""
+    """Yield each group of active jobs with its row indices, sorted most urgent first."""
     order = np.lexsort((rows[:, Column.TIE], rows[:, Column.PLACED_US], rows[:, Column.DUE_US]))
     states = rows[order, Column.STATE]
-    is_late = (states > 0) & (rows[order, Column.PROMISE_US] < now_us)  # unused rows have the state 0
+    is_late = (states > 0) & (rows[order, Column.PROMISE_US] < now_us)  # unused rows have state 0
 
     yield lists_pb.JOB_GROUP_KIND_LATE, order[is_late]
     for kind, group_states in STATES.items():
@@ -160,7 +160,7 @@ def group_jobs(rows: Ints, now_us: int) -> Iterator[tuple[lists_pb.JobGroupKind.
 
 
 def _summarise_job(job: job_pb.Job) -> job_pb.Job:
-    """Return the fields of a job that lists and maps show."""
+    """Return a copy of the job with only the fields needed for lists and maps."""
     summary = job_pb.Job(**_pick_fields(job, _JOB_FIELDS))
     for stop in get_route(job):
         stop_summary = summary.stops.add(**_pick_fields(stop, _STOP_FIELDS))
@@ -175,14 +175,14 @@ def _pick_fields(message: job_pb.Job | job_pb.JobStop, names: frozenset[str]) ->
 
 # --- Candidates
 
-# The number of couriers whose plans are compared.
+# Maximum number of couriers whose plans are evaluated.
 MAX_CANDIDATES = 12
 
 
 async def list_candidates(
     runtime: MarketRuntime, call: Call[lists_pb.ListCandidatesRequest]
 ) -> lists_pb.ListCandidatesResponse:
-    """Return the suitable couriers nearest to a job's pickup, the best first. Raises NotFound or WrongState."""
+    """Return the suitable couriers nearest to a job's pickup, best first. Raises NotFound or WrongState."""
     job_id = call.request.job_id
     steps = Steps()
     candidates = list[lists_pb.Candidate]()
@@ -196,7 +196,7 @@ async def list_candidates(
         candidates[-1].display_name = queries.profile(market, courier_id).display_name
         await steps.pause()
 
-    # Without pooling, a next ride can add little time to a plan and still begin much later.
+    # Without pooling, a back-to-back ride can add little time to a plan yet start much later.
     can_pool = queries.policy(runtime.market).matching.sharing.under_way
     candidates.sort(
         key=lambda candidate: (
@@ -209,7 +209,7 @@ async def list_candidates(
 
 
 def _find_nearest_couriers(runtime: MarketRuntime, job: job_pb.Job) -> list[str]:
-    """Return the suitable couriers nearest to the pickup in a straight line, except the one who has the job."""
+    """Return the suitable couriers nearest to the pickup by straight-line distance, excluding the assigned courier."""
     on_break = queries.courier_numbers(runtime.market, queries.couriers_on_break(runtime.market))
     online = np.setdiff1d(queries.suitable_couriers(runtime.market, job.job_id, runtime.clock.now()), on_break)
 

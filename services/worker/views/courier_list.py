@@ -26,7 +26,7 @@ ALL_STATES = frozenset(courier_pb.CourierState.values()) - {courier_pb.COURIER_S
 
 
 class CourierFilter:
-    """The conditions of a filter, except for its text. Raises InvalidField for a zone that does not exist."""
+    """Applies all of a filter's conditions except the search text. Raises InvalidField for an unknown zone."""
 
     def __init__(self, runtime: MarketRuntime, conditions: lists_pb.CourierFilter) -> None:
         self._runtime = runtime
@@ -38,11 +38,11 @@ class CourierFilter:
 
     @property
     def includes_new_couriers(self) -> bool:
-        """Whether couriers who were never online meet the conditions. They have no position."""
+        """Return whether the filter matches couriers who have never been online, and so have no position."""
         return OFFLINE in self.states and not self._conditions.zone
 
     def select(self, numbers: Ints) -> Ints:
-        """Return the numbers of the couriers who are in the wanted zone."""
+        """Filter courier numbers by the requested zone, if any."""
         conditions = self._conditions
         market = self._runtime.market
         if conditions.zone and numbers.size:
@@ -52,7 +52,7 @@ class CourierFilter:
 
 
 def search_profiles(market: Market, text: str) -> list[people_pb.Profile]:
-    """Return the profiles that have each word of a text in the id, the name or the phone number."""
+    """Return the profiles whose ID, name or phone number contains each of the search words."""
     words = normalise_text(text).split()
 
     def has_words(profile: people_pb.Profile) -> bool:
@@ -70,8 +70,8 @@ CHECK_BATCH_SIZE = 500
 ONLINE = "online"
 OTHERS = "others"
 NEW = "new"
-# The length of the sort key, by section of the list. A key is a time or 0, and the courier's number.
-# New couriers are admitted or listed, and were never online. They have no number, only an index.
+# Sort key length for each section of the list. A key is a time (or 0) followed by the courier number. New couriers are
+# admitted or listed but have never been online, so they do not have a number and are sorted by an index instead.
 SECTIONS = {ONLINE: 2, OTHERS: 2, NEW: 1}
 
 
@@ -112,7 +112,7 @@ async def list_couriers(
 
 
 def _filter_by_text(numbers: dict[str, int], text: str, matching_ids: Collection[str]) -> dict[str, int]:
-    """Return the couriers whose id contains the text or is in ``matching_ids``; all couriers for an empty text."""
+    """Keep the couriers whose ID contains ``text`` or is in ``matching_ids``, or all of them if ``text`` is empty."""
     if not text:
         return numbers
 
@@ -122,7 +122,7 @@ def _filter_by_text(numbers: dict[str, int], text: str, matching_ids: Collection
 
 
 def _select_numbers(runtime: MarketRuntime, numbers_by_id: Mapping[str, int], *, online: bool) -> Ints:
-    """Return the numbers of the chosen couriers who are online, or who are offline if ``online`` is False."""
+    """Return the numbers of the given couriers who are online, or of those who are offline if ``online`` is False."""
     online_ids = runtime.measures.records.online
     return np.array([number for name, number in numbers_by_id.items() if (name in online_ids) is online], np.int64)
 
@@ -137,9 +137,9 @@ async def _add_section(
     after: tuple[int, ...],
     size: int,
 ) -> None:
-    """Add the couriers of a section who come after a sort key, and the token of the next page if there are more."""
+    """Append a section's couriers after the sort key ``after``, and set the next page token if more remain."""
     numbers = courier_filter.select(numbers)
-    # The number of a courier never changes. For those online, the newest shift comes first.
+    # Courier numbers never change, so they make a stable sort key. Online couriers are sorted by newest shift first.
     key = np.zeros_like(numbers)
     if section == ONLINE:
         key = -queries.online_since_us(runtime.market, numbers)
@@ -148,7 +148,7 @@ async def _add_section(
         key = key[is_later]
         numbers = numbers[is_later]
 
-    last = (0, -1)  # before the first courier who is offline, in case the page is full already
+    last = (0, -1)  # sorts before the first offline courier, in case the page is already full
     for count, row in enumerate(np.lexsort((numbers, key)).tolist(), start=1):
         number = int(numbers[row])
         courier = queries.couriers(runtime.market).get(queries.courier_id(runtime.market, number))
@@ -166,7 +166,7 @@ async def _add_section(
 def _add_new(
     response: lists_pb.ListCouriersResponse, indices: Mapping[str, int], after: tuple[int, ...], size: int
 ) -> None:
-    """Add the new couriers who come after an index, and the token of the next page if there are more."""
+    """Append the new couriers after the index in ``after``, and set the next page token if more remain."""
     last = after[0] if after else -1
     for index, courier_id in sorted((index, name) for name, index in indices.items() if index > last):
         if len(response.couriers) == size:

@@ -30,13 +30,13 @@ ALL_STATES = frozenset(job_pb.JobState.values()) - {job_pb.JOB_STATE_UNSPECIFIED
 
 
 def check_zone(zones: ZoneSet, name: str) -> None:
-    """Raise InvalidField if there is no zone of this name."""
+    """Raise InvalidField if ``name`` is set but does not match any zone."""
     if name and all(zone.name != name for zone in zones.zones):
         raise InvalidField("filter.zone", f"there is no zone {name!r}: GetZones returns all of them")
 
 
 class JobFilter:
-    """The conditions of a filter, except for its text. Raises InvalidField for a zone that does not exist."""
+    """Applies all of a filter's conditions except the search text. Raises InvalidField for an unknown zone."""
 
     def __init__(self, runtime: MarketRuntime, conditions: lists_pb.JobFilter) -> None:
         self._conditions = conditions
@@ -47,7 +47,7 @@ class JobFilter:
         self.ended_states = sorted(self.states & TERMINAL)
 
     def select(self, rows: Ints) -> Ints:
-        """Return the indices of the rows that meet all conditions, ascending. ``to_row`` makes such rows."""
+        """Return the indices of the matching rows in ascending order. Rows are in the format produced by ``to_row``."""
         conditions = self._conditions
         columns = rows.T
         mask = np.isin(columns[Column.STATE], list(self.states)) & (columns[Column.PLACED_US] < NEVER)
@@ -69,24 +69,24 @@ class JobFilter:
 
 # The number of rows to decode before yielding to the event loop. Each takes about 15 µs.
 DECODE_BATCH_SIZE = 50
-# The largest number of rows that one call checks. The next page continues from there.
+# Maximum number of rows scanned per request. The next page resumes where the scan stopped.
 MAX_CHECKED_ROWS = 2_000
 
 
 async def list_ended_jobs(
     runtime: MarketRuntime, conditions: lists_pb.JobFilter, matching_ids: Collection[str] | None, before: int, size: int
 ) -> tuple[list[job_pb.Job], int | None]:
-    """Return a page of the jobs that have ended, the newest first.
+    """Return a page of finished jobs, newest first.
 
     Args:
-        runtime: The market.
-        conditions: The filter. Its text is ignored.
-        matching_ids: The ids of the jobs with the filter's text, or None if it has no text.
-        before: The sequence from which the page goes back.
+        runtime: The hosted market.
+        conditions: The filter to apply. Its search text is ignored.
+        matching_ids: The IDs of the jobs that match the search text, or None if there is no search text.
+        before: Only jobs before this sequence number are returned.
         size: The maximum number of jobs.
 
     Returns:
-        The jobs, and ``before`` for the next page, which is None if there are no more jobs.
+        The jobs, and the ``before`` value for the next page (None on the last page).
     """
     if matching_ids is not None and not matching_ids:
         return [], None
@@ -124,11 +124,11 @@ async def list_ended_jobs(
 
 
 def search_ids(part: str, ids: Iterable[str]) -> Ints:
-    """Return the indices of the ids that contain a text, ignoring case, in ascending order.
+    """Return the indices of the IDs that contain ``part``, ignoring case, in ascending order.
 
-    Ids have no line breaks.
+    IDs must not contain line breaks.
     """
-    # One call for all ids takes a tenth of the time of a call for each.
+    # Searching one joined string is ten times as fast as searching each ID separately.
     joined = "\n".join(ids).casefold()
     needle = part.casefold()
     if "\n" in needle:
@@ -140,7 +140,7 @@ def search_ids(part: str, ids: Iterable[str]) -> Ints:
 
 LIVE = "live"
 ENDED = "ended"
-# The length of the sort key, by section of the list.
+# Sort key length for each section of the list.
 SECTIONS = {LIVE: 2, ENDED: 1}
 NUMBER = re.compile("(#?)([0-9]{1,10})")
 
@@ -181,7 +181,7 @@ async def list_jobs(
 
 
 async def _search_projections(runtime: MarketRuntime, text: str) -> set[str]:
-    """Search the projections for a text, and return the ids of the jobs. A number after "#" finds only that job."""
+    """Return the IDs of the jobs that match ``text`` in the projections. "#42" matches only job number 42."""
     pool = await runtime.current_tables()
     matching_ids = set[str]()
     if match := NUMBER.fullmatch(text):
@@ -203,7 +203,7 @@ async def _add_live(
     after: tuple[int, ...],
     size: int,
 ) -> None:
-    """Add the jobs in progress after the sort key ``after``, and the token of the next page if there are more."""
+    """Append the active jobs after the sort key ``after``, and set the next page token if more remain."""
     rows = await live.rows()
     if matching_ids is None:
         indices = job_filter.select(rows)

@@ -32,33 +32,33 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.views.attention_sources import OverviewSources
 
-# Cells of about 0.7 km² show where a market is busy, without showing addresses.
+# Cells of about 0.7 km² show where a market is busy without revealing addresses.
 PEOPLE_RESOLUTION = 8
-# How many places have their cell cached, because most jobs and couriers are where they were in the last overview.
+# Size of the position-to-cell cache. Most jobs and couriers do not move between overviews.
 CELL_CACHE_SIZE = 1 << 15
-# How many cells have their outline cached, because each new viewer needs all of them.
+# Size of the cell outline cache. Every new viewer needs all of the outlines.
 OUTLINE_CACHE_SIZE = 10_000
-# States in which the page draws a job at its pickup. Later it draws only the courier.
+# States in which the desk draws a job at its pickup. After pickup, only the courier is drawn.
 WAITING = ("queued", "offered")
 TAKEN = ("assigned", "at_pickup")
 AT_PICKUP = frozenset({*WAITING, *TAKEN})
 # The largest integer up to which a double represents every integer exactly.
 MAX_SAFE_INTEGER = 2**53 - 1
 
-# Latitude, longitude, state and id. Couriers have a flag before the id: whether their position is too old for matching.
+# (latitude, longitude, state, ID). Courier points have an extra flag before the ID, set if the position is stale.
 Point = tuple[float, float, str, str] | tuple[float, float, str, bool, str]
 Points = Mapping[str, Sequence[Point]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Moment:
-    """A market at one moment, now or in the past.
+    """A market's state at a point in time, either current or past.
 
-    The log does not have ``stranded`` and ``stages_s``, so they are empty for the past.
+    ``stranded`` and ``stages_s`` are not recorded in the log, so they are empty for past states.
 
     Attributes:
-        stranded: The last round's number of jobs without an eligible courier.
-        stages_s: The wall seconds of the last round's stages.
+        stranded: The number of jobs without an eligible courier in the last round.
+        stages_s: The duration of each stage of the last round, in wall-clock seconds.
     """
 
     market: Market
@@ -71,7 +71,7 @@ class Moment:
 
 
 def get_current_moment(sources: OverviewSources) -> Moment:
-    """Return the present moment."""
+    """Return the market's current state as a Moment."""
     return Moment(
         market=sources.runtime.market,
         reading=sources.readings.latest(),
@@ -84,7 +84,7 @@ def get_current_moment(sources: OverviewSources) -> Moment:
 
 
 def build_overview(moment: Moment, cell_rows: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return the state for everybody: counts and measures. ``cell_rows`` come from ``build_cell_rows``."""
+    """Build the public overview, which contains counts and measures. ``cell_rows`` comes from ``build_cell_rows``."""
     reading = moment.reading
     records = reading.records
     policy = reading.records.policy
@@ -117,14 +117,14 @@ def build_overview(moment: Moment, cell_rows: Sequence[Mapping[str, Any]]) -> di
 
 
 def to_json_value(value: Value) -> Any:
-    """Return a measure's value for JSON. Integers that a double cannot represent exactly become strings."""
+    """Convert a measure's value for JSON. Integers that a double cannot represent exactly become strings."""
     if isinstance(value, Mapping):
         return {part: to_json_value(part_value) for part, part_value in value.items()}
     return str(value) if isinstance(value, int) and abs(value) > MAX_SAFE_INTEGER else value
 
 
 def build_live_courier_points(runtime: MarketRuntime, courier_ids: Iterable[str], stale: Container[int]) -> list[Point]:
-    """Return a point for the latest position of each of these couriers who is online. ``stale`` contains numbers."""
+    """Return the latest position of each given courier who is online. ``stale`` contains courier numbers, not IDs."""
     records = runtime.measures.records
     online, numbers = online_couriers(runtime.market, filter(records.online.__contains__, courier_ids))
     is_stale = [number in stale for number in numbers.tolist()]
@@ -132,7 +132,7 @@ def build_live_courier_points(runtime: MarketRuntime, courier_ids: Iterable[str]
 
 
 def map_to_cells(records: Records, points: Points) -> Iterator[tuple[int, str]]:
-    """Yield the H3 cell and the state of each point. Jobs are "waiting" or "taken". A planar market has no cells."""
+    """Yield each point's H3 cell and state ("waiting" or "taken" for jobs). Yield nothing for a planar market."""
     if records.policy.planar:
         return
 
@@ -144,7 +144,7 @@ def map_to_cells(records: Records, points: Points) -> Iterator[tuple[int, str]]:
 
 
 def build_cell_rows(totals: Counter[tuple[int, str]]) -> list[dict[str, Any]]:
-    """Return for each H3 cell its couriers and jobs by state. ``totals`` counts the results of ``map_to_cells``."""
+    """Build one row per H3 cell with courier and job counts by state. ``totals`` tallies ``map_to_cells`` output."""
     by_cell: dict[int, dict[str, int]] = {}
     for (cell, state), count in totals.items():
         by_cell.setdefault(cell, {})[state] = count
@@ -157,7 +157,7 @@ def _find_cell(latitude: float, longitude: float) -> int:
 
 
 def online_couriers(market: Market, online_ids: Iterable[str]) -> tuple[list[str], Ints]:
-    """Return the IDs and numbers of the online couriers that the market knows."""
+    """Return the IDs and numbers of the online couriers, skipping any that are not in the market."""
     couriers = queries.couriers(market)
     online = [courier_id for courier_id in online_ids if courier_id in couriers]
     return online, queries.courier_numbers(market, online)
@@ -166,7 +166,7 @@ def online_couriers(market: Market, online_ids: Iterable[str]) -> tuple[list[str
 def build_courier_points(
     records: Records, online: Sequence[str], positions_e7: tuple[Ints, Ints], stale: Sequence[bool]
 ) -> list[Point]:
-    """Return a point for each courier online. ``stale``: whether the position is too old for matching."""
+    """Return a point for each online courier. ``stale`` marks the positions that are too old for matching."""
     latitude = (positions_e7[0] / E7).tolist()
     longitude = (positions_e7[1] / E7).tolist()
     states = [STATES[records.couriers[courier_id].phase] for courier_id in online]
@@ -174,7 +174,7 @@ def build_courier_points(
 
 
 def build_job_points(records: Records) -> list[Point]:
-    """Return a point for the pickup of each job that waits for a courier."""
+    """Return a point at the pickup location of each job that is waiting to be picked up."""
     waiting = ((job_id, job) for job_id, job in records.jobs.items() if job.state in AT_PICKUP)
     return [(*job.pickup, job.state, job_id) for job_id, job in waiting]
 
@@ -199,11 +199,11 @@ def _summarise_round(moment: Moment) -> dict[str, Any] | None:
     }
 
 
-# --- The latest decisions
+# --- Recent decisions
 
-# The number of latest events that may contain a listed decision.
+# How many recent events are scanned for decisions.
 EVENTS_SEARCHED = 300
-# The maximum number of decisions in a list.
+# Maximum number of decisions to list.
 MAX_LISTED_DECISIONS = 24
 MINUTE_S = 60
 
@@ -212,7 +212,7 @@ Decision = tuple[events_pb.Event, DecisionKey]
 
 
 async def read_latest_decisions(log: LogReader, sequence: int) -> list[Decision]:
-    """Return the decisions of the latest events up to a sequence, the newest first."""
+    """Return the decisions in the last EVENTS_SEARCHED events up to ``sequence``, newest first."""
     decisions = []
     async for event in log.read(max(sequence - EVENTS_SEARCHED, 0)):
         if event.sequence > sequence:
@@ -223,12 +223,12 @@ async def read_latest_decisions(log: LogReader, sequence: int) -> list[Decision]
 
 
 def build_decision_rows(decisions: Sequence[Decision], policy: policy_pb.Policy) -> list[dict[str, Any]]:
-    """Return a row for each of the latest decisions, with the person concerned."""
+    """Build a row for each recent decision, including the affected person."""
     return [_build_row(event, key, policy) for event, key in decisions[:MAX_LISTED_DECISIONS]]
 
 
 def build_offer_rows(decisions: Sequence[Decision], policy: policy_pb.Policy) -> list[dict[str, Any]]:
-    """Return a row for each of the latest offers, without the person and with the time rounded down to the minute."""
+    """Build an anonymised row for each recent offer, with the time rounded down to the minute."""
     offers = [(event, key) for event, key in decisions if key.kind == transparency_pb.DECISION_KIND_OFFER][
         :MAX_LISTED_DECISIONS
     ]
@@ -252,17 +252,17 @@ def _build_row(event: events_pb.Event, key: DecisionKey, policy: policy_pb.Polic
 
 
 def dump_json(members: Mapping[str, Any]) -> str:
-    """Return a JSON object. For the megabyte of a large market's positions, json.dumps takes five times as long."""
+    """Serialise a mapping to JSON. On a large market's 1 MB of positions, this is five times as fast as json.dumps."""
     return to_json(members).decode()
 
 
 def get_cell_names(counts: Mapping[str, Any]) -> set[str]:
-    """Return the names of the cells in a result of ``build_overview``."""
+    """Return the names of all cells referenced in the output of ``build_overview``."""
     return {row["cell"] for row in counts["cells"]} | {cell for cell, _ in counts["surge"]}
 
 
 def dump_outlines(names: Iterable[str]) -> str:
-    """Return a JSON object with the corners of each cell."""
+    """Return a JSON object that maps each cell name to its vertices."""
     return dump_json({cell: _outline(cell) for cell in names})
 
 

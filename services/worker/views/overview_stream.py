@@ -40,39 +40,39 @@ from services.worker.views.overview import (
     read_latest_decisions,
 )
 
-# The largest number of items on the page. The counts by kind cover all of them.
+# Maximum number of attention items shown on the desk. The per-kind counts still include all items.
 MAX_ATTENTION_ITEMS = 60
-# The number of points to map to cells in one step. A new position takes about 5 µs.
+# The number of points to map to cells per step. An uncached position takes about 5 µs.
 POINT_BATCH_SIZE = 1_000
-# The minimum wall seconds between two overviews.
+# Minimum interval between overviews, in wall-clock seconds.
 EVERY_S = 1.0
-# The maximum wall seconds between two overviews. After a longer time, the page reports a lost server.
+# Maximum interval between overviews, in wall-clock seconds. Any longer and the desk reports a lost connection.
 MAX_EVERY_S = 10.0
-# The maximum share of its time that a market's event loop spends on overviews. Large markets get them less often.
+# Maximum fraction of the event loop's time spent on overviews. Large markets are refreshed less often as a result.
 MAX_LOOP_SHARE = 1 / 40
-# The viewer who gets no personal data.
+# The viewer type that must not receive personal data.
 PUBLIC: Final = "public"
 
 
 class OverviewStream:
-    """Shares one overview among all viewers. It is refreshed only when a viewer finds it outdated."""
+    """Shares one overview among all viewers, refreshing it on demand when it is out of date."""
 
     def __init__(self, sources: OverviewSources) -> None:
         self._sources = sources
         self._attention = AttentionList(sources)
-        # Viewers get an overview one after another, so that calls run between them.
+        # Viewers are served one at a time, so that requests can run in between.
         self._lock = asyncio.Lock()
-        # The newest overview as JSON for each kind of viewer, its cells, and the monotonic time of the next one.
+        # The latest overview as JSON per viewer type, its cells, and the monotonic time of the next refresh.
         self._json: Mapping[str, str] = {}
         self._cells: set[str] = set()
         self._next_s = 0.0
-        # Shown again if the database does not respond.
+        # Reused if the database is unavailable.
         self._decisions: list[Decision] = []
 
     async def watch(self, viewer: Role | Literal["public"]) -> AsyncIterator[MarketOverview]:
-        """Yield the present overview and each later one. A slow viewer misses some, but never the newest one.
+        """Yield the current overview and each subsequent one. Slow viewers skip straight to the latest.
 
-        ``viewer``: OPERATOR, REVIEWER or PUBLIC.
+        ``viewer`` is OPERATOR, REVIEWER or PUBLIC.
         """
         sent_cells = set[str]()
         while True:
@@ -96,7 +96,7 @@ class OverviewStream:
 
         await sources.readings.refresh()
 
-        # In a large market each part takes many milliseconds. Calls must not wait for all of them.
+        # In a large market, each step takes many milliseconds, so pause between steps to avoid blocking requests.
         steps = Steps()
         attention_items = await self._attention.items(steps)
         await self._attention.explain(steps, attention_items[:MAX_ATTENTION_ITEMS])
@@ -136,20 +136,20 @@ class OverviewStream:
 
 
 def compute_interval_s(cost_s: float) -> float:
-    """Return the wall seconds from an overview that took ``cost_s`` to the next one."""
+    """Return the refresh interval in wall-clock seconds, given that the last overview took ``cost_s`` to build."""
     return min(max(EVERY_S, cost_s / MAX_LOOP_SHARE), MAX_EVERY_S)
 
 
 def build_summary(sources: OverviewSources, items: Sequence[oversight_pb.AttentionItem]) -> dict[str, Any]:
-    """Return the public summary: counts and the longest wait, in seconds, with its limit.
+    """Build the public summary: counts, plus the longest wait and the long-wait threshold in seconds.
 
     Args:
-        sources: The components of the market.
-        items: All items that need attention, the most urgent first.
+        sources: The market components to read from.
+        items: All attention items, most urgent first.
 
     Returns:
-        Members of a JSON object. ``attention`` is the number of items by kind. ``reviews_checksum`` changes when a
-        review is opened, claimed or decided, so that pages load the queue again.
+        A JSON-serialisable dict. ``attention`` is the number of items by kind. ``reviews_checksum`` changes whenever a
+        review is opened, claimed or decided, which prompts the web pages to reload the review queue.
     """
     now_us = sources.runtime.clock.now()
     reviews = queries.reviews(sources.runtime.market)
@@ -167,7 +167,7 @@ def build_summary(sources: OverviewSources, items: Sequence[oversight_pb.Attenti
 
 
 def build_attention_rows(items: Sequence[oversight_pb.AttentionItem]) -> list[dict[str, Any]]:
-    """Return the items for operators. ``since`` is in Unix seconds."""
+    """Convert attention items to JSON rows for operators. ``since`` is in Unix seconds."""
     return [
         {
             "id": item.id,

@@ -14,29 +14,29 @@ from dispatcher.core.ids import pack, unpack
 from dispatcher.log.store import FROM_THE_END
 
 Item = TypeVar("Item")
-# The sort key of a list that is sorted by time: microseconds, and the id of the item.
+# The sort key for a chronological list: a time in microseconds and the item's ID.
 TimeKey = tuple[int, str]
 
-# Items of a page if the request gives no page size.
+# Used when the request does not specify a page size.
 DEFAULT_PAGE_SIZE = 50
-# The numbers of a token must fit into PostgreSQL's and NumPy's integers.
+# Numbers in a token must fit in PostgreSQL's and NumPy's 64-bit integers.
 MAX_INT64 = 2**63 - 1
 
 
 def encode_token(*parts: int | str) -> str:
-    """Return a page token that holds the parts."""
+    """Encode values as a page token."""
     return _to_base64(pack(map(str, parts)))
 
 
 def decode_token(token: str, *types: type[int | str]) -> list[Any]:
-    """Return the parts of a page token.
+    """Decode a page token into its values.
 
     Args:
-        token: The next_page_token of an earlier response.
-        types: The type of each part.
+        token: The next_page_token from an earlier response.
+        types: The expected type of each value.
 
     Raises:
-        InvalidField: The token is malformed, has other parts, or has a number that is negative or too large.
+        InvalidField: The token is malformed, does not match ``types``, or contains a negative or oversized number.
     """
     try:
         texts = unpack(_from_base64(token))
@@ -50,19 +50,19 @@ def decode_token(token: str, *types: type[int | str]) -> list[Any]:
 
 
 def decode_number(token: str, default: int) -> int:
-    """Return the only number in a page token, or ``default`` for the first page. Raises InvalidField."""
+    """Decode a page token that contains one number, or return ``default`` if it is empty. Raises InvalidField."""
     return decode_token(token, int)[0] if token else default
 
 
 def decode_cursor(token: str, key_lengths: Mapping[str, int]) -> tuple[str, tuple[int, ...]]:
-    """Return the section and the sort key in the page token of a list with sections.
+    """Decode the page token of a multi-section list into a section and a sort key.
 
     Args:
-        token: The next_page_token of an earlier response. An empty one gives the first section and an empty key.
-        key_lengths: The length of the sort key in each section of the list. Its numbers can be negative.
+        token: The next_page_token from an earlier response. If empty, the first section and an empty key are returned.
+        key_lengths: The sort key length for each section. Keys may contain negative numbers.
 
     Raises:
-        InvalidField: The token is malformed, or names an unknown section.
+        InvalidField: The token is malformed or refers to an unknown section.
     """
     if not token:
         return next(iter(key_lengths)), ()
@@ -81,10 +81,10 @@ def decode_cursor(token: str, key_lengths: Mapping[str, int]) -> tuple[str, tupl
 def page_by_time(
     items: Iterable[Item], sort_key: Callable[[Item], TimeKey], page_size: int, token: str
 ) -> tuple[list[Item], str]:
-    """Return a page of a list that is sorted by time, and the token of the next page. Raises InvalidField.
+    """Return one page of items in chronological order, and the next page token. Raises InvalidField.
 
-    The token holds the sort key of the last item on the page. The next page therefore skips no item if items of this
-    page have left the list.
+    This is keyset pagination: the token contains the sort key of the last item on the page, so nothing is skipped if
+    earlier items are removed between requests.
     """
     size = page_size or DEFAULT_PAGE_SIZE
     last_key = tuple(decode_token(token, int, str)) if token else (-1, "")
@@ -98,9 +98,9 @@ def page_by_time(
 async def page_by_sequence(
     read_rows: Callable[[int, int], Awaitable[Sequence[tuple[int, Item]]]], page_size: int, token: str
 ) -> tuple[list[Item], str]:
-    """Return a page of a table, newest first, and the token of the next page. Raises InvalidField.
+    """Return one page of a table, newest first, and the next page token. Raises InvalidField.
 
-    ``read_rows(before, limit)`` returns the items before a sequence, each with its own sequence.
+    ``read_rows(before, limit)`` must return (sequence number, item) pairs for the rows preceding ``before``.
     """
     size = page_size or DEFAULT_PAGE_SIZE
     before = decode_number(token, default=FROM_THE_END)
@@ -112,14 +112,14 @@ async def page_by_sequence(
 
 
 def encrypt_token(token: str, key: bytes) -> str:
-    """Return a page token that nobody can read or make without the key (AES-SIV, RFC 5297); empty for an empty one."""
+    """Encrypt a page token with AES-SIV (RFC 5297) so that it cannot be read or forged. An empty token stays empty."""
     if not token:
         return ""
     return _to_base64(AESSIV(key).encrypt(_from_base64(token), None))
 
 
 def decrypt_token(token: str, key: bytes) -> str:
-    """Return the token that ``encrypt_token`` got. Raises InvalidField."""
+    """Decrypt a token produced by ``encrypt_token``. Raises InvalidField."""
     if not token:
         return ""
 

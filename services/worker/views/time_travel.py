@@ -32,27 +32,27 @@ from services.worker.views.overview import (
     read_latest_decisions,
 )
 
-# Timeout of a call, in wall seconds.
+# Timeout for one call, in wall-clock seconds.
 LIMIT_S = 60.0
-# Wall seconds for which one call reads the log. Then it returns the progress, and the next call continues.
+# Wall-clock seconds that one call may spend replaying. It then returns its progress, and the next call resumes.
 READ_LIMIT_S = 8.0
-# How many past markets the process keeps, so that two viewers at different moments do not undo each other's progress.
+# Number of past states cached per process, so that two viewers of different times do not undo each other's progress.
 CACHE_SIZE = 2
 
 
 class PastOverviews:
-    """Computes past moments in ``process``, one at a time. Several markets can share the process."""
+    """Computes past overviews one at a time in ``process``, which several markets can share."""
 
     def __init__(self, dsn: str, process: WarmProcess) -> None:
         self._dsn = dsn
         self._process = process
 
     async def compute(self, market_id: str, time_s: float) -> MarketOverview | float:
-        """Return the overview at a market time, or the share that is done if you must call again to continue.
+        """Return the overview at a market time, or the fraction completed if another call is needed to finish.
 
         Raises:
             NotFound: The time is before the first event.
-            MarketUnavailable: The process has died, or has taken too long.
+            MarketUnavailable: The child process died or timed out.
         """
         try:
             result = await self._process.run(compute_past_overview, self._dsn, market_id, time_s)
@@ -67,7 +67,7 @@ class PastOverviews:
 
 @dataclass(slots=True, eq=False)
 class PastMarket:
-    """A cached past state of a market. ``rewrite_sequence``: changes when an erasure rewrites the log."""
+    """A cached past state of a market. ``rewrite_sequence`` is used to invalidate it when the log is rewritten."""
 
     market_id: str
     market: Market
@@ -75,12 +75,12 @@ class PastMarket:
     rewrite_sequence: int
 
 
-# The moments that this process computed last, the latest one at the end. Later moments continue from them.
+# The states that this process computed most recently, newest last. Replays to a later time resume from these.
 _cache: deque[PastMarket] = deque(maxlen=CACHE_SIZE)
 
 
 def compute_past_overview(dsn: str, market_id: str, time_s: float) -> MarketOverview | float | None:
-    """Return the overview or the progress, or None before the first event. Runs in a separate process."""
+    """Return the overview, the fraction completed, or None if the time predates the log. Runs in a child process."""
     return asyncio.run(_compute_past_overview(dsn, market_id, time_s))
 
 
@@ -126,7 +126,7 @@ async def _compute_past_overview(dsn: str, market_id: str, time_s: float) -> Mar
 
 
 async def _take_nearest_state(reader: LogReader, last: int, time_us: int) -> PastMarket:
-    """Return the latest state up to the event ``last`` and ``time_us``, from this process's cache or a snapshot."""
+    """Return the latest state not past event ``last`` or ``time_us``, popped from the cache or read from a snapshot."""
     market_id = reader.market_id
     rewrite_sequence = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id].rewrite_sequence
     for old in [past for past in _cache if past.market_id == market_id and past.rewrite_sequence != rewrite_sequence]:
@@ -144,7 +144,7 @@ async def _take_nearest_state(reader: LogReader, last: int, time_us: int) -> Pas
         market, measures_json = await restore_latest(reader, before=last + 1)
         try:
             measures = Measures.from_json(measures_json or "")
-        except ValueError:  # saved by another version, or incomplete
+        except ValueError:  # incomplete, or saved by a different version
             market = Market.new()
             measures = Measures()
         # A damaged snapshot must not undo the progress of an earlier call.
@@ -156,7 +156,7 @@ async def _take_nearest_state(reader: LogReader, last: int, time_us: int) -> Pas
 
 
 async def _replay_until(reader: LogReader, past: PastMarket, last: int) -> float:
-    """Apply the events up to ``last``, for at most READ_LIMIT_S wall seconds. Return the share that is applied."""
+    """Replay events up to ``last`` for at most READ_LIMIT_S wall-clock seconds, and return the fraction completed."""
     first = past.market.sequence
     until_s = monotonic() + READ_LIMIT_S
     if first < last:
@@ -171,9 +171,9 @@ async def _replay_until(reader: LogReader, past: PastMarket, last: int) -> float
 
 
 async def _find_last_event(reader: LogReader, time_s: float) -> tuple[float, int | None]:
-    """Return the time of the first event and the sequence of the last one up to a time; (0, None) if there is none.
+    """Return the first event's time and the last sequence number at or before ``time_s``, or (0, None) if none exists.
 
-    Times never decrease along the log, so a few look-ups find the event.
+    Event times never decrease, so this uses binary search.
     """
     first = await reader.database.fetchrow(query("first_event_from"), reader.market_id, 0)
     if first is None or first["time"].timestamp() > time_s:

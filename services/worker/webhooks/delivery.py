@@ -27,18 +27,18 @@ from services.worker.webhooks.sending import GONE, Retries, Sender
 
 log = logging.getLogger(__name__)
 
-# Events that one query reads. Decoding them blocks the event loop.
+# Events fetched per query. Kept small because decoding them blocks the event loop.
 BATCH_SIZE = 100
 
 
 @dataclass(frozen=True, slots=True)
 class WebhookOptions:
-    """The settings of all webhooks of a market.
+    """Settings shared by all of a market's webhooks.
 
     Attributes:
-        public_url: The start of tracking links.
-        allow_private: Whether endpoints may be in private networks.
-        retries: When to repeat a failed attempt.
+        public_url: The base URL for tracking links.
+        allow_private: Whether to allow endpoints on private networks.
+        retries: The retry schedule for failed attempts.
     """
 
     public_url: str = ""
@@ -48,13 +48,13 @@ class WebhookOptions:
 
 @dataclass(slots=True)
 class Attempts:
-    """The attempts to deliver one event or job.
+    """The retry state for delivering one event or job.
 
     Attributes:
         failed: The number of failed attempts.
-        due_s: The monotonic time of the next one.
-        may_pause: Whether running out of attempts pauses the webhook. False once the endpoint has accepted another
-            message, which shows that it works.
+        due_s: The monotonic time of the next attempt.
+        may_pause: Whether exhausting the attempts pauses the webhook. Cleared once the endpoint accepts another
+            message, which proves that the endpoint works.
     """
 
     failed: int = 0
@@ -63,7 +63,7 @@ class Attempts:
 
 
 class Delivery(ABC):
-    """Delivers to the webhook in a row of the table. ``failure`` and ``paused`` are as in gig.v1.Webhook."""
+    """Delivers messages to the webhook stored in ``row``. See gig.v1.Webhook for ``failure`` and ``paused``."""
 
     def __init__(self, runtime: MarketRuntime, row: asyncpg.Record, options: WebhookOptions) -> None:
         self._runtime = runtime
@@ -78,7 +78,7 @@ class Delivery(ABC):
         self._changed = asyncio.Event()
 
     async def run(self) -> None:
-        """Deliver until the webhook is paused. After an error, call it again."""
+        """Deliver messages until the webhook is paused. If this raises, call it again to resume."""
         async with Sender(allow_private=self._options.allow_private) as sender:
             while not self.paused:
                 self._changed.clear()
@@ -87,14 +87,14 @@ class Delivery(ABC):
 
     @abstractmethod
     async def _deliver_next(self, sender: Sender) -> bool:
-        """Try to deliver the next messages. Return False if none are waiting."""
+        """Try to deliver the next messages. Return False if none are pending."""
 
     async def _attempt(self, sender: Sender, message_id: str, body: bytes, attempts: Attempts) -> bool:
-        """Send a message once, and return whether it is done. If not, pause the webhook or plan the retry."""
+        """Make one attempt and return whether it succeeded. On failure, schedule a retry or pause the webhook."""
         if message_id == self._row["skip_message_id"]:
             return True
 
-        await self._runtime.read(lambda _market: None)  # raises if another process serves the market
+        await self._runtime.read(lambda _market: None)  # raises if another process has taken over the market
         response = await sender.send(self._row["url"], self._row["secret"], message_id, body)
 
         retries = self._options.retries
@@ -110,21 +110,21 @@ class Delivery(ABC):
         self.paused = paused
         if self.failure and not paused:
             attempts.due_s = time.monotonic() + retries.wait_s(attempts.failed, response.retry_after_s)
-            await asyncio.sleep(min(response.retry_after_s, retries.max_wait_s))  # it applies to all messages
+            await asyncio.sleep(min(response.retry_after_s, retries.max_wait_s))  # Retry-After applies to all messages
         return response.is_accepted
 
 
 class EventDelivery(Delivery):
-    """Sends the events after the cursor in order, as the change feed shows them."""
+    """Delivers the events after the webhook's cursor in order, in the same format as the change feed."""
 
     def __init__(self, runtime: MarketRuntime, row: asyncpg.Record, options: WebhookOptions) -> None:
         super().__init__(runtime, row, options)
         self._attempts = Attempts()
-        # Market seconds: the age of the event in progress at its last attempt.
+        # The age of the current event at its last delivery attempt, in seconds of market time.
         self.lag_s = 0.0
 
     def note(self, kind: str) -> None:
-        """Wake the delivery if the webhook subscribes to this kind of event. Call it once the event is durable."""
+        """Wake the delivery task if the webhook subscribes to this event kind. Call this once the event is durable."""
         if self._wants(kind):
             self._changed.set()
 
@@ -146,7 +146,7 @@ class EventDelivery(Delivery):
             is_wanted = self._wants(event.WhichOneof("body") or "")
             if is_wanted:
                 self.lag_s = (runtime.clock.now() - timestamp_us(event.time)) / SECOND
-                # After a restore, another event can have the same sequence.
+                # Include the time, because a sequence number can be reused after a restore.
                 message_id = market.derive_id("webhook", str(event.sequence), str(timestamp_us(event.time)))
                 body = as_json(runtime.market_id, redaction.redact(event))
                 if not await self._attempt(sender, message_id, body, self._attempts):
@@ -160,20 +160,20 @@ class EventDelivery(Delivery):
 
 
 class JobDelivery(Delivery):
-    """Sends a client's jobs as they are now, whenever the client's view of one has changed.
+    """Delivers the current state of a client's job whenever the client's view of it changes.
 
-    Ids are random, and the job with the lowest number goes first: the sequences of events would reveal offers.
-    Each job has its own retries, so one that the endpoint refuses holds up no other.
+    Message IDs are random and jobs are sent in job number order, because event sequence numbers would reveal offers.
+    Each job is retried independently, so a job that the endpoint rejects does not block the others.
     """
 
     def __init__(self, runtime: MarketRuntime, row: asyncpg.Record, options: WebhookOptions) -> None:
         super().__init__(runtime, row, options)
-        # The ids of the jobs that may have changed, by their numbers.
+        # The IDs of jobs that may have changed, keyed by job number.
         self._waiting: dict[int, str] = {}
         self._retries: dict[int, Attempts] = {}
 
     def note(self, job: job_pb.Job) -> None:
-        """Queue one of the client's jobs for delivery. Call it once an event about the job is durable."""
+        """Queue one of the client's jobs for delivery. Call this once an event about the job is durable."""
         if job.number > self._cursor and not self.paused:
             self._waiting[job.number] = job.job_id
             self._changed.set()

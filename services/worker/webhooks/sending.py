@@ -23,22 +23,22 @@ from services.runtime.outbound import OnlyStatus, PrivateAddress, open_guarded_s
 
 # --- Sending
 
-# Seconds for a request and its response.
+# Total timeout for a request, in seconds.
 REQUEST_LIMIT_S = 15.0
-# The share of that time for connecting. A separate limit distinguishes an unreachable endpoint from a slow one.
+# The connect timeout, as a fraction of the total. A separate timeout tells an unreachable endpoint from a slow one.
 CONNECT_SHARE = 0.9
 GONE = 410
 
 
 @dataclass(frozen=True, slots=True)
 class EndpointResponse:
-    """The response of an endpoint, or the reason for having none.
+    """An endpoint's response, or the reason why none was received.
 
     Attributes:
-        status: The HTTP status; 0 without a response.
-        reason: Why there is no response.
-        retry_after_s: The seconds that the endpoint asks to wait.
-        connected: Whether there was a connection to the endpoint.
+        status: The HTTP status code, or 0 if there was no response.
+        reason: Why there was no response.
+        retry_after_s: The delay requested in the Retry-After header, in seconds.
+        connected: Whether a connection was established.
     """
 
     status: int
@@ -52,7 +52,7 @@ class EndpointResponse:
 
     @property
     def failure(self) -> str:
-        """Return what the owner of the webhook learns. It does not show which private hosts exist."""
+        """Return the error for the webhook's owner, or "" on success. It never reveals which private hosts exist."""
         if not self.connected:
             return "cannot connect: the host is down, unknown or in a private network, or its certificate is invalid"
         return "" if self.is_accepted else str(self)
@@ -62,11 +62,11 @@ class EndpointResponse:
 
 
 class Sender:
-    """Sends events. Use it as a context manager.
+    """An HTTP client for sending signed webhook requests. Use it as an async context manager.
 
     Args:
-        allow_private: Whether endpoints may be in private networks.
-        limit_s: The seconds to wait for a response.
+        allow_private: Whether to allow endpoints on private networks.
+        limit_s: The request timeout, in seconds.
     """
 
     def __init__(self, *, allow_private: bool, limit_s: float = REQUEST_LIMIT_S) -> None:
@@ -85,7 +85,7 @@ class Sender:
         await self._session.close()
 
     async def send(self, url: str, secret: str, event_id: str, body: bytes) -> EndpointResponse:
-        """Send an event once, and return the response. ``event_id``: the same for each attempt."""
+        """Send an event once and return the response. ``event_id`` must stay the same across retries."""
         now = datetime.now(UTC)
         headers = {
             "Content-Type": "application/json",
@@ -95,7 +95,7 @@ class Sender:
         }
 
         try:
-            # A redirect could lead anywhere, and counts as a failure.
+            # Redirects could lead anywhere, so they are treated as failures.
             async with self._session.post(
                 _to_verbatim_url(url), data=body, headers=headers, allow_redirects=False
             ) as response:
@@ -117,20 +117,20 @@ class Sender:
 
 
 def _to_verbatim_url(url: str) -> URL:
-    """Return a URL whose path and query go out as written. Encode only what HTTP cannot carry, such as a space."""
+    """Build a URL whose path and query are sent verbatim, encoding only characters illegal in HTTP, such as spaces."""
     target = re.sub(r"^[^/]*//[^/?#]*|#.*", "", url)
     return URL(url).with_path(quote(target, safe=string.punctuation), encoded=True)
 
 
 def build_test_event() -> tuple[str, bytes]:
-    """Return the id and the body of an event with which people test their endpoint."""
+    """Return the ID and body of an event for testing an endpoint."""
     now = datetime.now(UTC).isoformat(timespec="seconds").replace("+00:00", "Z")
     body = json.dumps({"type": "webhook_test", "timestamp": now, "data": {}})
     return f"test-{secrets.token_hex(8)}", body.encode()
 
 
 def _parse_retry_after(retry_after: str) -> float:
-    """Return the seconds in the header Retry-After, which is a number or a date; 0 if it is neither."""
+    """Parse a Retry-After header (a number or a date) into a delay in seconds. Return 0 if it is invalid."""
     if retry_after.isdecimal():
         return float(retry_after[:9])
 
@@ -142,18 +142,18 @@ def _parse_retry_after(retry_after: str) -> float:
 
 # --- Retries
 
-# Factor between two waits.
+# The multiplier for exponential backoff.
 BACK_OFF_FACTOR = 4.0
 
 
 @dataclass(frozen=True, slots=True)
 class Retries:
-    """The schedule of retries. With the defaults, the last attempt follows about four hours after the first.
+    """An exponential backoff schedule. With the defaults, the retries span up to about three and a half hours.
 
     Attributes:
         attempts: The total number of attempts.
-        first_s: The seconds before the first retry.
-        max_wait_s: The longest wait.
+        first_s: The delay before the first retry, in seconds.
+        max_wait_s: The maximum delay between attempts, in seconds.
     """
 
     attempts: int = 10
@@ -161,13 +161,13 @@ class Retries:
     max_wait_s: float = 3600.0
 
     def wait_s(self, failed: int, asked_s: float = 0.0) -> float:
-        """Return how long to wait after a number of failed attempts.
+        """Return the delay before the next attempt, in seconds.
 
-        The wait is random, so that deliveries that failed together are not repeated together.
+        The delay is jittered, so that deliveries that failed together are not all retried together.
 
         Args:
-            failed: The number of failed attempts.
-            asked_s: The endpoint's Retry-After. The wait is at least that long, but never longer than ``max_wait_s``.
+            failed: The number of failed attempts so far.
+            asked_s: The endpoint's Retry-After value, which is honoured as a minimum delay up to ``max_wait_s``.
         """
         planned_s = min(self.first_s * BACK_OFF_FACTOR ** min(failed - 1, 30), self.max_wait_s)
         return max(planned_s * random.uniform(0.5, 1.0), min(asked_s, self.max_wait_s))

@@ -28,15 +28,15 @@ from services.worker.host.sign_outs import wall_us
 from services.worker.webhooks.delivery import Delivery, EventDelivery, JobDelivery, WebhookOptions
 from services.worker.webhooks.sending import Sender, build_test_event
 
-# Wall seconds until work continues after an error of the market or the database.
+# Wall-clock seconds to wait before retrying after a market or database error.
 RETRY_S = 1.0
-# Wall seconds for the response to a test. Commands give up on their call after 10 s.
+# Timeout for a test delivery, in wall-clock seconds. It must be shorter than the CLI's 10 s RPC deadline.
 TEST_LIMIT_S = 8.0
 SIGNED_OUT = "signed out: check the URL, set the webhook again, and use its new secret"
 
 
 class WebhookService:
-    """Deliveries begin when the market resumes, so a standby sends nothing. Set ``options`` before that."""
+    """Manages a market's webhooks. Set ``options`` before the market resumes, which is when deliveries start."""
 
     def __init__(self, runtime: MarketRuntime, failures: Failures, metrics: MarketMetrics) -> None:
         self._runtime = runtime
@@ -47,14 +47,14 @@ class WebhookService:
 
         self._by_name: dict[str, EventDelivery] = {}
         self._by_client: dict[str, JobDelivery] = {}
-        # The task of each delivery, by client and name.
+        # Delivery tasks, keyed by client ID and webhook name.
         self._deliveries: dict[tuple[str, str], asyncio.Task[None]] = {}
-        # The tasks that start and end deliveries. The lock runs them one at a time.
+        # The tasks that start and stop deliveries. The lock serialises them.
         self._updates: set[asyncio.Task[None]] = set()
         self._lock = asyncio.Lock()
         self._stopped = False
 
-    # --- Calls
+    # --- RPCs
 
     async def set_webhook(self, call: Call[webhook_pb.SetWebhookRequest]) -> webhook_pb.SetWebhookResponse:
         request = call.request
@@ -91,7 +91,7 @@ class WebhookService:
         return webhook_pb.DeleteWebhookResponse(deleted=True)
 
     async def _fetch_row(self, statement: str, client_id: str, name: str, *values: object) -> asyncpg.Record:
-        """Run a statement about one webhook, and return its row. Raises NotFound."""
+        """Run a SQL statement for one webhook and return its row. Raises NotFound."""
         pool = await self._runtime.current_tables()
         if client_id in self._runtime.being_erased:
             raise WrongState("BEING_ERASED", "this person is being erased")
@@ -102,7 +102,7 @@ class WebhookService:
         return row
 
     async def _change(self, statement: str, client_id: str, name: str, *values: object) -> asyncpg.Record:
-        """Stop a webhook's task, and change its row. Tasks then restart from the stored rows, even after a failure."""
+        """Stop a webhook's task and modify its row. Tasks then restart from the stored rows, even if this fails."""
         async with self._lock:
             self._update_soon()
             await self._end(client_id, name)
@@ -111,7 +111,7 @@ class WebhookService:
     # --- Tasks
 
     def publish(self, batch: Sequence[AppliedEvent]) -> None:
-        """Wake the webhooks that durable events concern."""
+        """Wake the deliveries affected by a batch of durable events."""
         for applied in batch:
             if applied.kind == "market_resumed":
                 self._update_soon(resumed_after=applied.event.sequence - 1)
@@ -129,7 +129,7 @@ class WebhookService:
                 self._by_client[job.client_id].note(job)
 
     async def stop(self) -> None:
-        """End all tasks. The next process that serves the market repeats the requests that were in progress."""
+        """Cancel all tasks. In-flight requests are retried by the next process to serve the market."""
         self._stopped = True
         await end_tasks(self._updates)
         for key in [*self._deliveries]:
@@ -140,10 +140,10 @@ class WebhookService:
             start_task(self._retry_until_done(partial(self._update, resumed_after)), self._updates)
 
     async def _update(self, resumed_after: int) -> None:
-        """Run a task for each row of the table, and no others.
+        """Start and stop tasks so that exactly one is running for each stored webhook.
 
-        ``resumed_after``: the last event of a log that was just loaded. All tasks then begin again, because the log
-        can have lost events, or hold some that nobody has published.
+        After a reload, ``resumed_after`` is the log's last sequence number. All tasks are then restarted, because the
+        log may have lost events or may contain some that were never published.
         """
         market_id = self._runtime.market_id
         async with self._lock:
@@ -175,9 +175,9 @@ class WebhookService:
         )
 
     async def _pause_if_signed_out(self, row: asyncpg.Record) -> asyncpg.Record:
-        """Pause a webhook if the person who set it was signed out everywhere since then. Return its present row.
+        """Pause a webhook if the person who set it has since been signed out everywhere. Return its current row.
 
-        A thief of that person's token may have chosen the URL, and knows the secret.
+        If their token was stolen, the thief may have chosen the URL and would know the secret.
         """
         market = self._runtime.market
         if not row["set_by"] or not queries.is_signed_out(market, row["set_by"], "", row["set_us"], is_stated=True):
@@ -198,11 +198,11 @@ class WebhookService:
             await end_tasks([task])
 
     async def _retry_until_done(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Repeat the work until it ends without an error."""
+        """Retry ``work`` until it succeeds."""
         while True:
             try:
                 return await work()
-            except Exception as error:  # no webhook may end the market
+            except Exception as error:  # a webhook must never bring down the market
                 if not isinstance(error, (MarketUnavailable, StaleWriter, *DATABASE_ERRORS)):
                     self._failures.report(Loop.WEBHOOKS, error, "delivering to a webhook")
             await asyncio.sleep(RETRY_S)
@@ -213,7 +213,7 @@ def _new_secret() -> str:
 
 
 def _validate_request(request: webhook_pb.SetWebhookRequest) -> None:
-    """Raise InvalidField unless the request describes a webhook."""
+    """Raise InvalidField unless the request describes a valid webhook."""
     if bool(request.client_id) == bool(request.name):
         raise InvalidField("name", "set either a name or a client")
 

@@ -28,7 +28,7 @@ _DEFINITIONS = (
 
 
 def build_authority_sections(figures: Authority, evidence: Evidence, words: Words) -> list[Section]:
-    """Return a section for each point of article 17(1)."""
+    """Build a section for each point of Article 17(1)."""
     terms: list[Block] = [
         words.text(N_("The program applies these rules, as it explains them to couriers:")),
         Bullets(build_short_notice(evidence.policy, words.market, is_mixed=evidence.is_mixed, today=evidence.last_day)),

@@ -41,7 +41,7 @@ _SIMULATED = N_("Simulated: these figures do not come from real work.")
 _SMALL = N_("Fewer than ten people completed a job in this period. No distribution or comparison describes so few.")
 _SMALL_TOTALS = N_("Its totals may reveal the work and income of single people: treat it as confidential.")
 _SMALL_WITHHELD = N_("Totals would describe single people too. The operator can give them to an authority.")
-# Shifts in progress get a warning only if they have more than this share of the hours online.
+# Warn about open shifts only if they account for more than this share of online time.
 _NEGLIGIBLE_SHARE = 0.02
 _OPEN_SHIFTS = N_(
     "{share} of the hours belong to shifts that had not ended when the period did. A pay floor is booked at the end of "
@@ -64,7 +64,7 @@ _SOURCES = N_(
 
 
 def build_document(report: Report, language: str) -> Document:
-    """Return the document of a report, in the language with this code."""
+    """Build a report's document in the given language, which is specified by its code."""
     evidence = report.evidence
     kind = report.request.kind
     words = Words(language, evidence.policy.currency_code)

@@ -45,7 +45,7 @@ _FOR_HUMANS = (
 
 
 def build_evaluation_sections(figures: Evaluation, words: Words) -> list[Section]:
-    """Return the sections, by the families of the measures."""
+    """Build the evaluation's sections, organised by measure family."""
     sections = (
         (N_("Summary"), _summarise(figures, words)),
         (N_("Monetisation: pay and unpaid time"), _describe_monetisation(figures, words)),
@@ -68,7 +68,7 @@ def _build_tiles(words: Words, *figures: tuple[str, str]) -> Tiles:
 
 
 def _sum(counts: Mapping[str, int], first: str = "", last: str = "") -> int:
-    """Return the sum of the counts whose keys, such as "offer/human", have this first and last part."""
+    """Sum the counts whose keys, such as "offer/human", match ``first`` and ``last``. An empty string matches all."""
     total = 0
     for key, count in counts.items():
         parts = key.split("/")

@@ -46,7 +46,7 @@ _NOT_RECORDED = N_("The system records no position while you are offline, no moo
 _AUTOMATED = {kind: words for kind, words in DECISIONS.items() if kind not in ("contest", "intervention")} | {
     "standing": N_("whether an account is put on watch or under review")
 }
-# The short form names at most this many of the parameters that matter most.
+# The maximum number of parameters that the summary lists as most important.
 _MAX_MAIN_TERMS = 3
 _ALL_PARAMETERS = N_(
     "This table lists each parameter that the policy sets, also for cancellations, surge and ratings. Its names and "
@@ -104,7 +104,7 @@ _HOLDS = require_exhaustive(
 
 
 def build_notice_sections(figures: Notice, evidence: Evidence, words: Words) -> list[Section]:
-    """Return the sections about the policy in force at the end of the period."""
+    """Build the notice's sections, which describe the policy in force at the end of the period."""
     policy = evidence.policy
     automated = [
         words.gettext(label) for kind, label in _AUTOMATED.items() if kind != "surge" or policy.HasField("surge")
@@ -225,7 +225,7 @@ def _describe_pay(figures: Notice, evidence: Evidence, words: Words) -> Iterator
 
 
 def _find_past_rates(policy: policy_pb.Policy, evidence: Evidence) -> tuple[str, ...]:
-    """Return the paths of the floors' rates that are older than all those in force at the end of the period."""
+    """Return the paths of pay floor rates that are older than every rate in force at the end of the period."""
     paths: list[str] = []
     for index, floor in enumerate(policy.floors):
         oldest = min((rate.first_day for rate in get_rates_on(floor, evidence.last_day).values()), default="")

@@ -10,7 +10,7 @@ from gig.v1 import policy_pb2 as policy_pb
 
 
 def find_shortfalls(policy: policy_pb.Policy, day: str) -> list[str]:
-    """Return an untranslated warning for each shortfall on a day (ISO 8601), with the parameter."""
+    """Return an untranslated warning for each shortfall on ``day`` (ISO 8601), including which parameter to fix."""
     doubtful_rates = floors.find_doubtful_rates(policy.floors, day)
     is_wage_below_floor = any(
         0 < policy.employment.hourly_wage < floors.get_terms_on(floor, day).compute_due(HOUR_US, 0)

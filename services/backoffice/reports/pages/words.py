@@ -158,10 +158,10 @@ UNPAID = require_exhaustive(
 
 
 class Words(Wording):
-    """The formats and translations of a document.
+    """Formatting and translation helpers for one document.
 
     Attributes:
-        market: The same language with the translations of ``dispatcher.explain``, for sentences about the policy.
+        market: The ``dispatcher.explain`` translations in the same language, for sentences about the policy.
     """
 
     def __init__(self, code: str, currency: str) -> None:
@@ -169,11 +169,11 @@ class Words(Wording):
         self.market = market_wording.CATALOGUE.language(code)
 
     def translate_key(self, table: Mapping[str, str], key: str) -> str:
-        """Return the words for a key."""
+        """Return a key's translated label from ``table``, falling back to the key itself."""
         return self.gettext(table.get(key, key))
 
     def format_group(self, labels: Sequence[str]) -> str:
-        """Return the name of a group of people. Labels that are not in the table are vehicles."""
+        """Return a group's display name. Labels that are not in ``_LABELS`` are treated as vehicle types."""
         limits = {"hours": WEEKLY_HOURS, "weeks": REGULAR_WEEKS, "stars": self.number(GOOD_STARS, 1)}
         names = []
         for label in labels:
@@ -189,11 +189,11 @@ class Words(Wording):
         return Text(self.gettext(message, **values))
 
     def blank(self, message: str) -> Blank:
-        """Return a space for a part that only a human can write."""
+        """Return a blank field for the operator to fill in."""
         return Blank(self.gettext("For the operator to write:"), self.gettext(message))
 
     def share_chart(self, title: str, table: Mapping[str, str], values: Mapping[str, float]) -> list[Block]:
-        """Return a chart of the shares of some counts, or nothing if there are none."""
+        """Return a bar chart of each count's share of the total, or an empty list if all counts are zero."""
         total = sum(values.values())
         bars = [
             Bar(self.translate_key(table, key), [count], self.percent(count / total, 1))
@@ -203,7 +203,7 @@ class Words(Wording):
         return [Bars(self.gettext(title), bars)] if bars else []
 
     def pay_chart(self, pay: Mapping[str, int]) -> list[Block]:
-        """Return a chart of the pay by line, or nothing if there is none."""
+        """Return a bar chart of pay by line, or an empty list if there is no pay."""
         labels = {**PAY_LINES, "other": N_("other pay")}
         bars = [
             Bar(self.translate_key(labels, line), [max(amount, 0)], self.money(amount)) for line, amount in pay.items()

@@ -25,7 +25,7 @@ POLICY = (
     "frame-ancestors 'none'"
 )
 HEADERS = {"Content-Security-Policy": POLICY, "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin"}
-# Maps the path of each page, without the first slash, to its folder in services/web.
+# Maps each page's path, without the leading slash, to its folder in services/web.
 PAGES = {"": "desk", "me": "me", "orders": "orders", "track": "tracking", "courier": "courier", "measures": "measures"}
 DEMO_END = "demo/end"
 _SCRIPT = re.compile(r'<script type="module" src="/assets/([^"]+)">')
@@ -33,9 +33,9 @@ _IMPORT = re.compile(r'^import [^"]*"/assets/([^"]+)";', re.MULTILINE)
 
 
 def routes(*, demo_end: asyncio.Event | None = None) -> list[web.AbstractRouteDef]:
-    """Return the routes of all files.
+    """Return the routes for all pages and static files.
 
-    With ``demo_end``, each page says that it shows a simulation, and that it has ended once the event is set.
+    If ``demo_end`` is given, pages show that they are displaying a simulation, and report its end when the event fires.
     """
     is_simulated = demo_end is not None
     return [
@@ -52,7 +52,7 @@ def routes(*, demo_end: asyncio.Event | None = None) -> list[web.AbstractRouteDe
 
 @web.middleware
 async def security_headers(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Add headers that forbid pages to load anything from other servers, and other sites to embed the pages."""
+    """Add headers that stop pages from loading third-party content, and stop other sites from embedding them."""
     response = await handler(request)
     if not response.prepared:
         response.headers.update(HEADERS)
@@ -73,9 +73,9 @@ def _make_page_handler(folder: str, is_simulated: bool) -> Handler:
 
 
 async def _announce_end(demo_end: asyncio.Event, request: web.Request) -> web.WebSocketResponse:
-    """Send one message when the demonstration ends, so that a page can tell that from a lost connection.
+    """Send a single message when the demo ends, so that a page can distinguish that from a lost connection.
 
-    This is a WebSocket, because the streams of a few tabs already fill a browser's six HTTP connections.
+    This uses a WebSocket, because streams from just a few tabs already use up a browser's six HTTP connections.
     """
     socket = web.WebSocketResponse()
     await socket.prepare(request)
@@ -87,9 +87,9 @@ async def _announce_end(demo_end: asyncio.Event, request: web.Request) -> web.We
 
 
 def add_preloads(page: str, files: Path) -> str:
-    """Return a page with a link to each module that its scripts import. ``files``: the folder of the modules.
+    """Add a preload link to a page for every module that its scripts import. ``files`` is the modules' root folder.
 
-    Browsers then load all modules at once, instead of discovering them one import at a time.
+    Browsers can then load all modules in parallel, instead of discovering them one import at a time.
     """
     modules: dict[str, None] = {}
     for script in _SCRIPT.findall(page):
@@ -107,10 +107,10 @@ def _find_imports(name: str, files: Path, seen: dict[str, None]) -> Iterator[str
             yield from _find_imports(module, files, seen)
 
 
-# --- Scripts and style sheets that Python packages contain
+# --- Scripts and style sheets bundled with Python packages
 
 CACHE_FOR_A_DAY = "public, max-age=86400"
-# Maps the name of a file in the URL to its package and its path in that package.
+# Maps each file name in the URL to a package and a path within that package.
 PACKAGED = {
     "plotly.min.js": ("plotly", "package_data/plotly.min.js"),
     "maplibre-gl.js": ("maplibre", "srcjs/maplibre-gl.js"),
@@ -140,7 +140,7 @@ def _make_package_handler(name: str) -> Handler:
 
 @cache
 def _find_packaged_file(name: str) -> Path | None:
-    """Return the path of a file, without importing its package."""
+    """Locate a bundled file without importing its package. Return None if the package is not installed."""
     package, path = PACKAGED[name]
     spec = find_spec(package)
     if spec is None or spec.origin is None:
@@ -153,16 +153,16 @@ def _compress(path: Path) -> bytes:
     return gzip.compress(path.read_bytes(), 6)
 
 
-# --- What lets a phone install the courier's page, and open it without a network
+# --- Installation and offline support for the courier page
 
-# A service worker controls only addresses in or below its own folder, so it is not among the assets.
+# A service worker controls only URLs under its own directory, so it cannot be served from /assets.
 MANIFEST = "courier.webmanifest"
 SERVICE_WORKER = "courier.js"
 _NO_CACHE = {"Cache-Control": "no-cache"}
 
 
 async def _manifest(request: web.Request) -> web.Response:
-    """Return the manifest of an app that opens the request's market. Its scope includes /me and the sign-in."""
+    """Serve the web app manifest for the request's market. Its scope includes /me and the sign-in flow."""
     market_id = get_requested_market(request)
     manifest = {
         "name": "gig-dispatch",
@@ -182,7 +182,7 @@ async def _service_worker(_request: web.Request) -> web.FileResponse:
     return web.FileResponse(WEB / "courier" / "service_worker.js", headers=_NO_CACHE)
 
 
-# The paths of all routes of this module, without the first slash.
+# The paths of all this module's routes, without the leading slash.
 PATHS = frozenset(
     {
         *PAGES,

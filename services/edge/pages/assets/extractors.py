@@ -17,7 +17,7 @@ from gig.v1 import types_pb2 as types_pb
 from services.metrics.boards import BOARDS
 from services.metrics.boards.parts import LABEL_WORDS, Span
 
-# What an extractor of Babel yields: the line, the function, its arguments, and comments.
+# The tuple that a Babel extractor yields: line number, function name, arguments and comments.
 ExtractedMessage = tuple[int, str, tuple[str, ...], list[str]]
 
 _ENUMS = (
@@ -28,7 +28,7 @@ _ENUMS = (
     transparency_pb.Decider,
     transparency_pb.ReviewOutcome,
 )
-# The dot-separated parts of the names of decision inputs, and the units of these inputs.
+# The dot-separated components of decision input names, and the inputs' units.
 _INPUTS = (
     "trip distance",
     "trip duration",
@@ -84,7 +84,7 @@ _RULES = (
 
 
 def names(*_arguments: object, **_options: object) -> Iterator[ExtractedMessage]:
-    """Yield the names that the server sends and the page shows, with spaces for underscores."""
+    """Yield the names that the server sends for pages to display, with underscores replaced by spaces."""
     labels = (measure.describe(key).label for measure in CATALOGUE for key in (*COMMON_PARTS, *measure.parts))
     texts = [
         *(format_choice(enum, number) for enum in _ENUMS for number in enum.values() if number),
@@ -98,7 +98,7 @@ def names(*_arguments: object, **_options: object) -> Iterator[ExtractedMessage]
 
 
 def board_texts(*_arguments: object, **_options: object) -> Iterator[ExtractedMessage]:
-    """Yield the texts of the dashboards."""
+    """Yield the translatable strings in the dashboards."""
     rows = [row for board in BOARDS for row in board.rows]
     panels = [panel for row in rows for panel in row.panels]
     texts = [
@@ -114,7 +114,7 @@ def board_texts(*_arguments: object, **_options: object) -> Iterator[ExtractedMe
 
 
 def page_texts(file: BinaryIO, *_arguments: object, **_options: object) -> Iterator[ExtractedMessage]:
-    """Yield the texts and the labels of an HTML page, as services/web/shared/language.js looks them up."""
+    """Yield an HTML page's text and labels, in the form that services/web/shared/language.js looks up."""
     parser = _TextParser()
     parser.feed(file.read().decode("utf-8-sig"))
     return ((0, "gettext", (text,), []) for text in parser.texts if any(map(str.isalpha, text)))

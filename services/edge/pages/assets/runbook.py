@@ -18,7 +18,7 @@ async def serve(_request: web.Request) -> web.Response:
 
 @cache
 def render_page() -> str:
-    """Return the runbook as HTML, with each alert's name as the anchor of its section."""
+    """Render the runbook as HTML, using each alert's name as its section anchor."""
     folder = resources.files("services") / "web/runbook"
     content = MarkdownIt().render((folder / "runbook.md").read_text("utf-8-sig"))
     content = re.sub(r"<h3>(\w+)</h3>", r'<h3 id="\1">\1</h3>', content)

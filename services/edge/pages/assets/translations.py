@@ -13,7 +13,7 @@ from babel.messages import Message
 from dispatcher.languages import CODES, Catalogue
 
 CATALOGUE = Catalogue(Path(__file__).with_name("locale"))
-# The URL path of each language's file, without the first slash. The first language, English, needs no file.
+# The URL path of each language's file, without the leading slash. The first language, English, does not need one.
 PATHS = {f"assets/messages.{code}.json": code for code in CODES[1:]}
 
 
@@ -30,9 +30,9 @@ async def _serve(request: web.Request) -> web.StreamResponse:
 
 @cache
 def _render_json(code: str) -> str:
-    """Return the translations by message. A message with a context has the key ``context|message``.
+    """Render a language's translations as JSON, keyed by message, or by ``context|message`` if it has a context.
 
-    A message with a plural has the key of its singular, and both forms.
+    A plural message is keyed by its singular, and maps to both forms.
     """
     messages = (message for message in CATALOGUE.read(code) if message.id and message.string)
     return json.dumps({_get_key(message): message.string for message in messages}, ensure_ascii=False)
