@@ -25,4 +25,4 @@ def require_own_packages() -> None:
             advice = "Uninstall that package, or install gig-dispatch in a virtual environment of its own"
         else:
             advice = f"Rename it, for example to my_{path.name}"
-        raise ImportError(f"{path} hides the package {name!r} of gig-dispatch. {advice}.", name=name, path=str(path))
+        raise ImportError(f"{path} shadows gig-dispatch's {name!r} package. {advice}.", name=name, path=str(path))

@@ -225,9 +225,9 @@ class Server:
         markets.supervision.raise_failure()
 
         if len(log_lengths) == 1:
-            log.info("stopped; the log holds %d events", *log_lengths.values())
+            log.info("stopped; the log has %d events", *log_lengths.values())
         else:
-            log.info("stopped; the logs of %d markets hold %d events", len(log_lengths), sum(log_lengths.values()))
+            log.info("stopped; the logs of %d markets have %d events", len(log_lengths), sum(log_lengths.values()))
 
     def _start_prometheus(self, edge: Edge, registry: Registry) -> dict[str, int]:
         """Start the embedded Prometheus in the background, if enabled, and return its port keyed by name."""
@@ -244,7 +244,7 @@ class Server:
 
         Call this from the main thread, because PostgreSQL exits when the thread that started it does.
         """
-        assert self._postgres is not None, "the settings name no database"
+        assert self._postgres is not None, "the embedded PostgreSQL is not configured"
         self._postgres.start()
         return self._postgres.dsn
 
@@ -262,7 +262,7 @@ class Server:
             if postgres.alive:
                 continue
 
-            log.error("PostgreSQL has ended: starting it again. Its own log is %s", postgres.log_file)
+            log.error("PostgreSQL exited; starting it again. See its log at %s", postgres.log_file)
             postgres.respawn()
             await asyncio.sleep(pause_s)
             doubled_pause_s = min(2 * pause_s, MAX_POSTGRES_PAUSE_S)
@@ -321,7 +321,7 @@ def _announce(settings: Settings, ports: dict[str, int], market_ids: Sequence[st
         log.info("Phones share their position only over HTTPS: set up a proxy and public_url, see %s", GUIDE)
     for link in links:
         invite_command = f"gig invite {Role.OPERATOR},{Role.REVIEWER} {settings.first_operator}"
-        log.info("Sign in with this link. It works once; `%s` makes another.\n\n  %s\n", invite_command, link)
+        log.info("Sign in with this link. It works once; run `%s` for a new one.\n\n  %s\n", invite_command, link)
 
     write_ready_file(settings.ready_file, ports)
 
@@ -331,4 +331,4 @@ async def _close_pool(pool: asyncpg.Pool) -> None:
     try:
         await pool.close()
     except DATABASE_ERRORS as error:
-        log.info("the connections to the database were aborted (%s)", type(error).__name__)
+        log.info("the database connections were aborted (%s)", type(error).__name__)

@@ -138,7 +138,7 @@ class NotServed(MarketUnavailable):
         market = f"market {market_id!r}" if market_id else "this call's market"
         outcome = "may have been" if sent else "was not"
         text = (
-            f"no worker serves {market} now; try again. "
+            f"no worker is currently serving {market}; try again. "
             f"The call {outcome} carried out, and it is safe to repeat it with the same request_id"
         )
         super().__init__("MARKET_NOT_SERVED", text, market_id=market_id, carried_out="maybe" if sent else "no")
@@ -162,7 +162,7 @@ class TablesBehind(MarketUnavailable):
     """The SQL projections lost rows in a database failover and must be rebuilt from the log."""
 
     def __init__(self, market_id: str, sequence: int) -> None:
-        super().__init__("TABLES_BEHIND", f"the tables of market {market_id!r} have lost event {sequence}")
+        super().__init__("TABLES_BEHIND", f"the projections of market {market_id!r} have lost event {sequence}")
 
 
 class StaleWriter(MarketUnavailable):
@@ -176,7 +176,7 @@ class LogRewound(MarketUnavailable):
     """The log is missing events that this process wrote before a failover or restore. The market must be reloaded."""
 
     def __init__(self, market_id: str) -> None:
-        super().__init__("LOG_UNAVAILABLE", f"the database has gone back to an earlier state of market {market_id!r}")
+        super().__init__("LOG_UNAVAILABLE", f"the database has reverted market {market_id!r} to an earlier state")
 
 
 class MarketHeld(DispatchError):
@@ -213,7 +213,7 @@ class RestoreUnfinished(DispatchError):
     def __init__(self, market_id: str) -> None:
         super().__init__(
             "RESTORE_UNFINISHED",
-            f"market {market_id!r} is only partly restored: wait for the restore, or repeat it",
+            f"market {market_id!r} is only partly restored: wait for the restore to finish, or run it again",
             market_id=market_id,
         )
 
@@ -232,7 +232,7 @@ class DamagedLog(DispatchError):
     def __init__(self, market_id: str, sequence: int, kind: str, where: str) -> None:
         super().__init__(
             "LOG_UNFOLDABLE",
-            f"event {sequence} ({kind}) on the log of market {market_id!r} cannot be applied ({where}): "
+            f"event {sequence} ({kind}) in the log of market {market_id!r} cannot be applied ({where}): "
             f"{describe_damage_remedy(sequence)}",
             market_id=market_id,
             sequence=str(sequence),
@@ -245,7 +245,7 @@ class NewerLog(DispatchError):
     def __init__(self, market_id: str, sequence: int) -> None:
         super().__init__(
             "LOG_NEWER",
-            f"event {sequence} on the log of market {market_id!r} was written by a newer version of gig-dispatch: "
+            f"event {sequence} in the log of market {market_id!r} was written by a newer version of gig-dispatch: "
             "upgrade this installation",
             market_id=market_id,
             sequence=str(sequence),

@@ -286,7 +286,7 @@ def _check_paths() -> None:
             for name in path.split("."):
                 subfield = None if message is None else message.fields_by_name.get(name.removesuffix("[]"))
                 if subfield is None or subfield.is_repeated != name.endswith("[]"):
-                    raise IncompleteTable(f"The row of {field.name} names {path!r}: its body has no such field.")
+                    raise IncompleteTable(f"The entry for {field.name} refers to unknown body field {path!r}.")
                 message = subfield.message_type
 
 

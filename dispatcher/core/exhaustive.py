@@ -41,9 +41,9 @@ def require_exhaustive(table: Keyed, needed: Iterable[Any], what: str, without: 
     required = set(needed)
     exempt = set(without)
     problems = (
-        (required - keys - exempt, "has no entry for", "add one, or list the key among those that need none"),
+        (required - keys - exempt, "has no entry for", "add one, or list the key as exempt"),
         ((keys | exempt) - required, "has keys that do not exist", "remove them, or correct their spelling"),
-        (keys & exempt, "has entries for keys that need none", "remove one of the two"),
+        (keys & exempt, "has entries for exempt keys", "remove the entry or the exemption"),
     )
 
     sentences = []

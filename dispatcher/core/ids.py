@@ -56,7 +56,7 @@ def unpack(data: bytes) -> tuple[str, ...]:
         start = offset + _LENGTH_BYTES
         end = start + int.from_bytes(data[offset:start], "big")
         if start > len(data) or end > len(data):
-            raise ValueError("the data ends within a string")
+            raise ValueError("the packed data is truncated")
         parts.append(data[start:end].decode())
         offset = end
 

@@ -47,7 +47,7 @@ class Plugin:
         """Create a plugin from a function or an import path. Raise PluginError if it cannot be loaded."""
         function = _import_function(kind, reference) if isinstance(reference, str) else reference
         if not callable(function):
-            raise PluginError(f'the {kind} {reference!r} is not a function: give a function, or "module:function"')
+            raise PluginError(f'the {kind} {reference!r} is not a function: pass a function or "module:function"')
 
         name = reference if isinstance(reference, str) else _get_function_name(function)
         return cls(kind, name, function)
@@ -75,7 +75,7 @@ class Plugin:
         except BaseException as error:  # user code can raise anything, including from methods on its result
             plugin = f"the {self.kind} {self.name}"
             if has_returned and isinstance(error, TypeError | ValueError):
-                raise PluginError(f"{plugin} returned a wrong result for {where}: {error}") from None
+                raise PluginError(f"{plugin} returned an invalid result for {where}: {error}") from None
             raise PluginError(f"{plugin} failed for {where}, with {_describe_error(error)}", str(error)) from error
 
 
@@ -112,7 +112,7 @@ def _import_function(kind: str, reference: str) -> Any:
     except (Exception, SystemExit) as error:  # user code can raise anything on import
         if isinstance(error, ModuleNotFoundError) and f"{module_name}.".startswith(f"{error.name}."):
             raise PluginError(
-                f"the {kind} {reference}: no module {error.name} is installed or lies in {os.getcwd()}"
+                f"the {kind} {reference}: module {error.name} is not installed and was not found in {os.getcwd()}"
             ) from None
         raise PluginError(f"the {kind} {reference} cannot be imported: {_describe_error(error)}", str(error)) from error
 
@@ -123,7 +123,7 @@ def _import_function(kind: str, reference: str) -> Any:
         text = f"the {kind} {reference}: {origin} has no {path}"
         local_file = Path(f"{module_name}.py").absolute()
         if local_file.exists() and str(local_file) != origin:
-            text += f"; it hides {local_file}, so rename your file"
+            text += f"; it shadows {local_file}, so rename your file"
         raise PluginError(text) from None
 
 

@@ -80,7 +80,7 @@ def load_logged_zone(name: str, rules: bytes) -> ZoneInfo:
     except zlib.error:
         content = b""
     if not reader.eof or not content.endswith(b"\n"):  # ZoneInfo loops forever if the final newline is missing
-        raise ValueError("the rules of the time zone are damaged")
+        raise ValueError("the time zone rules are corrupt")
 
     zone = _LoggedZone.from_file(BytesIO(content), name)
     zone.rules = rules

@@ -49,7 +49,7 @@ def event_time_us(stamp: Timestamp) -> int:
     seconds = stamp.seconds
     nanos = stamp.nanos
     if not (FIRST_EVENT_S <= seconds < END_OF_EVENTS_S and 0 <= nanos < 1_000_000_000):
-        raise ValueError("the event's time is out of range: events happen from 1970 to 2199")
+        raise ValueError("the event's time is out of range: the year must be from 1970 to 2199")
     return seconds * SECOND + nanos // 1000
 
 
@@ -127,7 +127,7 @@ def round_us(value_us: float) -> int:
     if -MAX_DURATION_US <= value_us <= MAX_DURATION_US:
         return round(value_us)
     if value_us != value_us:
-        raise ValueError("a duration is not a number: check the weights, shares and speeds of the policy")
+        raise ValueError("a duration is not a number: check the policy's weights, shares and speeds")
     return -MAX_DURATION_US if value_us < 0 else MAX_DURATION_US
 
 

@@ -99,8 +99,8 @@ def describe_doubtful_rates(policy: policy_pb.Policy, today: str) -> str:
     if not sentences:
         return ""
     return (
-        f"{' '.join(sentences)} The market goes on paying this, but the law may require more. Look up the present "
-        "rates at the authority, and complete the following line. Publish it in the desk's tab Policy, or put it at "
+        f"{' '.join(sentences)} The market still pays this, but the law may require more. Look up the current "
+        "official rates and fill in the following line. Publish it in the desk's Policy tab, or put it at "
         f"the top of your policy file and run `gig policy publish FILE`: new_rates = [{', '.join(new_rows)}]"
     )
 

@@ -87,7 +87,7 @@ def find_violations(catalogue: Catalogue) -> Iterator[str]:
             if translation is None or translation.fuzzy or not all(_to_forms(translation.string)):
                 yield f"{path}: {message.id!r} has no translation"
             elif not _has_same_placeholders(_to_forms(message.id), _to_forms(translation.string)):
-                yield f"{path}: the translation of {message.id!r} has other placeholders"
+                yield f"{path}: the translation of {message.id!r} has mismatched placeholders"
 
 
 def _iter_messages(content: Catalog) -> Iterator[Message]:

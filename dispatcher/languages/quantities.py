@@ -74,7 +74,7 @@ def _count_decimal_places(digits: Decimal) -> int:
 
 def format_market_time(time_us: int, language: Language) -> str:
     """Format a market time as a date and time in the language's time zone."""
-    assert language.time_zone is not None, "a sentence with a time needs Language.in_zone"
+    assert language.time_zone is not None, "call Language.in_zone before formatting a market time"
     if language == ENGLISH:
         return format_moment(time_us, language.time_zone)
     return format_moment(time_us, language.time_zone, lambda local: f"{language.moment(local)}:{local:%S}")

@@ -164,7 +164,7 @@ class LedgerCheck:
         if reversed_sequence:
             opposite_changes = {key: -change for key, change in changes.items()}
             if self._entries.pop(reversed_sequence, None) != opposite_changes:
-                yield f"the reversal is not the opposite of entry {reversed_sequence}, or not its first one"
+                yield f"the reversal does not cancel entry {reversed_sequence}, or that entry is already reversed"
             return
 
         self._entries[sequence] = changes
@@ -206,7 +206,7 @@ class LedgerCheck:
         if compute_imbalance(postings):
             yield f"the postings add up to {compute_imbalance(postings)}, not to zero"
         if postings.currency_code != self.currency:
-            yield f"the postings are in {postings.currency_code!r}, but the currency of the market is {self.currency!r}"
+            yield f"the postings are in {postings.currency_code!r}, but the market's currency is {self.currency!r}"
 
         for leg in postings.legs:
             account = name_or_number(types_pb.Account, leg.account)
@@ -215,7 +215,7 @@ class LedgerCheck:
             is_personal = leg.account in WORKERS or leg.account == CLIENT
             if is_personal != bool(leg.holder_id):
                 holder = "an account holder" if is_personal else "no account holder"
-                yield f"the posting of {leg.minor_units} to {account} must name {holder}"
+                yield f"the posting of {leg.minor_units} to {account} must have {holder}"
 
             if leg.account in WORKERS:
                 self.workers[leg.holder_id] += leg.minor_units

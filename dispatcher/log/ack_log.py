@@ -189,21 +189,21 @@ class AckCheck:
                 case "placed":
                     jobs = self._find_placed_jobs(ack["client_id"], ack["request_id"])
                     if ack["job_id"] not in jobs and ack["job_id"] not in self._without_request:
-                        yield f"job {ack['job_id']} was acknowledged, but is not on the log"
+                        yield f"job {ack['job_id']} was acknowledged, but is not in the log"
                     if len(jobs) > 1:
                         yield f"one request placed {len(jobs)} jobs: {', '.join(jobs)}"
                 case "cancelled":
                     if ("cancelled", ack["job_id"]) not in self._confirmed:
-                        yield f"the cancellation of job {ack['job_id']} was acknowledged, but is not on the log"
+                        yield f"the cancellation of job {ack['job_id']} was acknowledged, but is not in the log"
                 case "answered":
                     answer = "answered", ack["offer_id"], ack["courier_id"], str(ack["accepted"])
                     if answer not in self._confirmed:
-                        yield f"the answer to offer {ack['offer_id']} was acknowledged, but is not on the log"
+                        yield f"the answer to offer {ack['offer_id']} was acknowledged, but is not in the log"
                 case "progress" | "stop":
                     report = ack["step"], ack["job_id"], ack["courier_id"], str(ack.get("stop", 0))
                     if report not in self._confirmed:
                         where = f" of stop {ack['stop']}" if "stop" in ack else ""
-                        yield f"{ack['step']}{where} of job {ack['job_id']} was acknowledged, but is not on the log"
+                        yield f"{ack['step']}{where} of job {ack['job_id']} was acknowledged, but is not in the log"
 
     def _find_placed_jobs(self, client_id: str, request_id: str) -> list[str]:
         """Return the IDs of the jobs placed by a client's request."""

@@ -46,7 +46,7 @@ def find_parts(folder: Path, market_id: str = "", until: int | None = None) -> l
     parts = _list_files(folder, market_id)
     markets = sorted({part.market_id for part in parts})
     if len(markets) > 1:
-        raise BackupError(f"{folder} holds backups of several markets ({', '.join(markets)}): choose one with --market")
+        raise BackupError(f"{folder} has backups of several markets ({', '.join(markets)}): choose one with --market")
 
     whole_log = max((part for part in parts if part.first == 1), key=attrgetter("last"), default=None)
     if whole_log is not None:
@@ -58,8 +58,8 @@ def find_parts(folder: Path, market_id: str = "", until: int | None = None) -> l
             return parts[:index]
         if part.first != last + 1 or part.last < part.first:
             raise BackupError(
-                f"{part.path} begins with event {part.first}, but the previous file ends with event {last}. "
-                "Put the missing file back. Without it, restore only the earlier events, with --until"
+                f"{part.path} starts at event {part.first}, but the previous file ends at event {last}. "
+                "Put the missing file back, or use --until to restore only the earlier events"
             )
         last = part.last
 

@@ -29,8 +29,8 @@ WATCH_EVERY_S = 0.5
 # SQLSTATE classes indicating that the database or pooler does not let this user read the timeline.
 NOT_SHOWN = ("0A", "26", "42", "55")
 REPLACED = (
-    "this primary was replaced by a promoted replica, and is not used: stop it, or make it a replica. To go back to it "
-    "on purpose, stop all servers, workers and feeds, and then start them"
+    "this primary was replaced by a promoted replica and is ignored: stop it or make it a replica. To switch back "
+    "to it deliberately, stop all servers, workers and feeds, then start them again"
 )
 
 
@@ -82,7 +82,7 @@ class Connector:
         if len(self._urls) > 1 and not self._host_timelines:
             await asyncio.gather(*map(self._probe, self._urls))
 
-        failure: Exception = OSError("the URL of the database names no host")
+        failure: Exception = OSError("the database URL does not specify a host")
         for url in tuple(self._urls):
             try:
                 connection, timeline = await self._connect_to(url, **options)
@@ -150,7 +150,7 @@ class Connector:
             if str(error.sqlstate)[:2] not in NOT_SHOWN:
                 raise
             self._shows_timelines = False
-            log.warning("The database does not show its timeline, so a replaced primary is not noticed: %s", error)
+            log.warning("Cannot read the database timeline, so a replaced primary will not be detected: %s", error)
 
         timeline = None if row is None else Timeline(*row)
         self._note_host(url, timeline)
@@ -230,7 +230,7 @@ async def check_sessions(connection: asyncpg.Connection, connector: Connector) -
 
     if is_shared or is_lost:
         raise asyncpg.ClientConfigurationError(
-            "this address leads to a pooler in transaction mode, which cannot hold the lock of a market: use the "
+            "this address points to a pooler in transaction mode, which cannot hold market locks: use the "
             "address of PostgreSQL itself, or set the pooler to session mode (PgBouncer: pool_mode = session)"
         )
 

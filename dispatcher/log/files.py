@@ -115,7 +115,7 @@ def _read_bodies(file: BinaryIO) -> Iterator[bytes]:
 
         size, start = _read_varint(data, offset)
         if size > MAX_EVENT_BYTES:
-            raise ValueError(f"{size} bytes are too many for an event")
+            raise ValueError(f"an event of {size} bytes exceeds the size limit")
 
         end = start + size
         if end > len(data):
@@ -123,7 +123,7 @@ def _read_bodies(file: BinaryIO) -> Iterator[bytes]:
             start = 0
             end = size
             if size > len(data):
-                raise ValueError("the file ends within an event")
+                raise ValueError("the file ends in the middle of an event")
 
         yield data[start:end]
         offset = end

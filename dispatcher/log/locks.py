@@ -272,7 +272,7 @@ class Leases:
                     await self._check_epochs()
             except Exception as error:  # re-raised in the callers that are waiting for a lock
                 if not isinstance(error, DATABASE_ERRORS):
-                    log.exception("an unexpected error interrupts the locks of this process")
+                    log.exception("unexpected error while managing market locks")
                 self._fail(error)
 
             with suppress(TimeoutError):
@@ -338,7 +338,7 @@ class Leases:
         lost = self._held
         self._held = {}
         if lost:
-            log.warning("the connection that held the locks of %d market(s) has ended: locking them again", len(lost))
+            log.warning("lost the connection that held the locks for %d market(s): reacquiring them", len(lost))
 
         for claim in lost.values():
             claim.held = False

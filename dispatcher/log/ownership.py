@@ -152,7 +152,7 @@ class MarketLock:
                 await self._leases.session.confirm()
 
         if not self.owned:
-            text = "the database does not confirm that this process serves the market; try again"
+            text = "cannot confirm with the database that this process still owns the market; try again"
             raise MarketUnavailable("NOT_CONFIRMED", text)
 
     def _confirm(self, claim: Claim | None) -> None:
@@ -186,7 +186,7 @@ class MarketLock:
                     if was_held and not self.held:
                         raise StaleWriter(self._store.market_id)
                     for row in await fetch("end_silent_blockers", pid, APPLICATION, SILENCE_LIMIT_S):
-                        log.warning("ended PostgreSQL backend %d: it belongs to a writer that hangs", row["pid"])
+                        log.warning("terminated PostgreSQL backend %d, which belongs to a hung writer", row["pid"])
             finally:
                 fetching.cancel()
                 await asyncio.gather(fetching, return_exceptions=True)
@@ -230,7 +230,7 @@ class MarketLock:
             try:
                 await self._leases.pool.execute("SELECT pg_terminate_backend($1)", row["pid"])
             except asyncpg.InsufficientPrivilegeError:
-                log.warning("PostgreSQL does not allow this user to end the connection of %s", row["application_name"])
+                log.warning("this database user may not terminate the connection of %s", row["application_name"])
 
     async def _describe_holder(self) -> str:
         """Describe the process that holds the lock."""
@@ -238,7 +238,7 @@ class MarketLock:
         if row is None:
             return "another process"
 
-        name = row["application_name"] or "a process without a name"
+        name = row["application_name"] or "an unnamed process"
         address = f" from {row['address']}" if row["address"] else ""
         since = row["backend_start"]
         began = f" since {since:%Y-%m-%d %H:%M:%S} UTC" if since is not None else ""

@@ -64,7 +64,7 @@ class PayTableCheck:
         await self._write()
         if self._last_sequence > await self.log.length():
             self.fault_count += 1
-            self.first_faults.append(f"the tables end at event {self._last_sequence}, which is not on the log")
+            self.first_faults.append(f"the tables end at event {self._last_sequence}, which is not in the log")
 
         for table, person_column in TABLES.items():
             arguments = self.log.market_id, person_column, MAX_LISTED_VIOLATIONS
@@ -72,7 +72,7 @@ class PayTableCheck:
             rows = await self._connection.fetch(statement, *arguments, timeout=MIGRATION_LIMIT_S)
             self.fault_count += rows[0]["count"] if rows else 0
             self.first_faults += [
-                f"event {row['sequence']}: the table {table} has {row['fault']} rows of {row['person_id']!r}"
+                f"event {row['sequence']}: table {table} has {row['fault']} rows for {row['person_id']!r}"
                 for row in rows
             ]
 

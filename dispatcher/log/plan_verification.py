@@ -221,7 +221,7 @@ class PlanChecker:
             if holder == courier_id and other != job_id and other in self.jobs and other not in self.pinned:
                 other_begin_s, other_end_s = self.jobs[other].period_s
                 if min(end_s, other_end_s) - max(begin_s, other_begin_s) > OVERLAP_S:
-                    yield f"courier {courier_id} has reserved the jobs {other} and {job_id}, which overlap"
+                    yield f"courier {courier_id} has reserved overlapping jobs {other} and {job_id}"
 
 
 def _to_amounts(load: types_pb.Load) -> Amounts:

@@ -79,7 +79,7 @@ NEWS_BATCH = 500
 
 LOST_EVENTS_MESSAGE = (
     "market %r has lost %d acknowledged events, %d to %d: the database has gone back to an earlier state, by a "
-    "failover or a restore. The market continues without them. To lose none in a failover, replicate synchronously"
+    "failover or a restore. The market continues without them. Use synchronous replication to avoid failover losses"
 )
 
 

@@ -245,7 +245,7 @@ def measure(
         if slug == other.slug or number == other.number:
             next_number = max(declaration.number for declaration in MEASURES.values()) + 1
             raise ValueError(
-                f"measure {slug!r} has the slug or number of {other.slug!r}; the next number is {next_number}"
+                f"measure {slug!r} reuses the slug or number of {other.slug!r}; the next free number is {next_number}"
             )
 
     if accumulator is not None:

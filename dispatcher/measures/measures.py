@@ -187,7 +187,7 @@ class Measures:
         """
         schema_id, model = _build_schema(VERSION)
         if not text.startswith(f'{{"form":"{schema_id}",'):
-            raise ValueError("the snapshot of the measures has another form")
+            raise ValueError("incompatible measures snapshot format")
 
         snapshot = model.model_validate_json(text)
         return cls({name: getattr(snapshot, name) for name in model.model_fields if name != "form"})

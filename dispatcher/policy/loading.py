@@ -169,7 +169,7 @@ def _build_policy(current_tables: Tables, changes: Tables, origin: str) -> polic
     # Not part of ``validate_policy``: an existing market may use a non-ISO code, and cannot change its currency.
     if policy.currency_code != current_tables.get("currency_code") and not is_currency(policy.currency_code):
         raise PolicyError.from_violations(
-            origin, [("currency_code", f"{policy.currency_code} is not a currency of ISO 4217")]
+            origin, [("currency_code", f"{policy.currency_code} is not an ISO 4217 currency code")]
         )
     return policy
 
@@ -185,7 +185,7 @@ def _add_rates(tables: Tables, new_rates: object, origin: str) -> Tables:
         index = rate.pop("floor", None)
         violations = list(find_json_violations(rate, get_descriptor(policy_pb.FloorRate)))
         if type(index) is not int or not 0 <= index < len(floors):
-            violations.append(("floor", f"must be the index of a floor, from 0. The policy has {len(floors)}"))
+            violations.append(("floor", f"must be a zero-based index into floors (the policy has {len(floors)})"))
         if not violations and not rate.get("first_day"):  # an undated row would be overridden by every dated one
             violations.append(("first_day", "is required"))
         if violations:
@@ -239,7 +239,7 @@ def _get_statute_tables(statute_name: str, currency: object, origin: str) -> Tab
 
     if statute_name not in laws:
         raise PolicyError.from_violations(
-            origin, [("statute", f"must be a law in the policy's currency: {', '.join(laws) or 'none is known'}")]
+            origin, [("statute", f"must be a law in the policy's currency: {', '.join(laws) or 'none available'}")]
         )
     return laws[statute_name]
 
@@ -272,8 +272,8 @@ def check_servable(
 
     if policy.travel.HasField("planar"):
         problem = (
-            "is only for replays of benchmarks, because it reads degrees as metres. "
-            "Use the preset delivery or rides, or set travel.straight_line or travel.roads instead"
+            "is only for benchmark replays, because it treats degrees as metres. "
+            "Use the delivery or rides preset, or set travel.straight_line or travel.roads instead"
         )
         raise PolicyError.from_violations(origin, [("travel.planar", problem)])
     return policy
@@ -326,9 +326,9 @@ def _find_lists(policy: policy_pb.Policy, name: str) -> list[tuple[str, Any]]:
 
 def _speed_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     if policy.travel.HasField("straight_line") and len(policy.travel.straight_line.speeds_mps) not in (1, 24):
-        yield "travel.straight_line.speeds_mps", "must hold 1 speed, or 24 speeds by hour of the day"
+        yield "travel.straight_line.speeds_mps", "must contain either 1 speed or 24 hourly speeds"
     if len(policy.travel.roads.speed_factors) not in (0, 1, 24):
-        yield "travel.roads.speed_factors", "must hold 1 factor, or 24 factors by hour of the day"
+        yield "travel.roads.speed_factors", "must contain either 1 factor or 24 hourly factors"
 
 
 def _nudge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
@@ -336,7 +336,7 @@ def _nudge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         return
 
     if not policy.HasField("surge"):
-        yield "nudges", 'require surge: add the table surge, or add "nudges" to the list remove'
+        yield "nudges", 'require surge: add a [surge] table, or add "nudges" to the remove list'
     for name in ("reach", "valid_for"):
         if not policy.nudges.HasField(name):
             yield f"nudges.{name}", "is required"
@@ -348,7 +348,7 @@ def _surge_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         return
 
     if policy.travel.HasField("planar"):
-        yield "surge", 'is not possible with travel.planar, which has no positions on the globe: remove = ["surge"]'
+        yield "surge", 'requires geographic coordinates, which travel.planar does not use: set remove = ["surge"]'
     if surge.mode == job_pb.SURGE_MODE_ADDITIVE and not surge.additive_minor_units:
         yield (
             "surge.additive_minor_units",
@@ -367,7 +367,7 @@ def _standing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         if about_declines and not policy.standing.declines_may_count:
             yield (
                 f"standing.rules[{index}].cause",
-                "must not be about declined offers, unless standing.declines_may_count is true",
+                "must not be based on declined offers unless standing.declines_may_count is true",
             )
 
 
@@ -381,7 +381,7 @@ def _sharing_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
 
 def _floor_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     if policy.HasField("floor"):
-        yield "floor", "no longer exists: state the guarantee in floors"
+        yield "floor", "no longer exists: define the guarantee in floors"
 
     days = {"pay_period.first_day": policy.pay_period.first_day}
     if policy.pay_period.first_day and not policy.pay_period.HasField("length"):
@@ -408,11 +408,11 @@ def _floor_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
 
             pays_distance = rate.per_mile_thousandths or rate.per_km_thousandths
             if (rate.minimum and not by_job) or (counts_time_online and pays_distance):
-                yield rate_path, "can have a minimum only for a job, and no distance for time online"
+                yield rate_path, "minimum requires a per-job floor; distance rates cannot apply to online time"
 
     for path, day in days.items():
         if day and not _is_day(day):
-            yield path, 'must be a day such as "2026-01-05"'
+            yield path, 'must be a date such as "2026-01-05"'
 
 
 def _is_day(text: str) -> bool:
@@ -436,7 +436,7 @@ def _scheduling_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
     if confirm_before_us - duration_us(scheduling.time_to_confirm) < duration_us(policy.matching.lead_time):
         yield (
             "matching.scheduling.confirm_before",
-            "must be at least time_to_confirm plus matching.lead_time, so that others can get the job in time",
+            "must be at least time_to_confirm plus matching.lead_time, so that the job can be reassigned in time",
         )
     if duration_us(scheduling.offer_ahead) <= confirm_before_us + duration_us(scheduling.time_to_answer):
         yield "matching.scheduling.offer_ahead", "must be longer than confirm_before plus time_to_answer"
@@ -453,9 +453,9 @@ def find_tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         for index, tariff in enumerate(tariffs):
             untimed = [row for row, other in enumerate(tariffs) if other.kind == tariff.kind and not is_timed(other)]
             if not untimed:
-                yield f"{name}[{index}]", "has hours or days: add a tariff of its kind without any after it"
+                yield f"{name}[{index}]", "has hours or days: add a tariff of the same kind after it as a fallback"
             elif index > untimed[0]:
-                text = f"is that of {name}[{untimed[0]}], which always applies: put those with hours or days first"
+                text = f"matches {name}[{untimed[0]}], which always applies: list time-restricted tariffs first"
                 yield f"{name}[{index}].kind", text
 
             for field, text in _find_time_violations(tariff):
@@ -472,8 +472,8 @@ def _find_time_violations(tariff: policy_pb.Tariff) -> Iterator[Violation]:
     if not re.fullmatch(f"{_HOUR}|24:00", end):
         yield "until_hour", 'must be a time such as "06:00"'
     elif start == end:
-        yield "until_hour", "must differ from from_hour: leave out both for the whole day"
+        yield "until_hour", "must differ from from_hour: omit both to cover the whole day"
 
     for index, day in enumerate(tariff.holidays):
         if not _is_day(day):
-            yield f"holidays[{index}]", 'must be a day such as "2026-01-05"'
+            yield f"holidays[{index}]", 'must be a date such as "2026-01-05"'

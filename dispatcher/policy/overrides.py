@@ -47,7 +47,7 @@ def apply_overrides(inherited: Tables, overrides: Tables, origin: str) -> Tables
     if before and after and before != after:
         amounts = dict.fromkeys(_find_inherited_amounts(tables, changes, POLICY))
         if amounts:
-            text = f"changes from {before} to {after}, so state or remove each inherited amount: {', '.join(amounts)}"
+            text = f"changes from {before} to {after}, so set or remove each inherited amount: {', '.join(amounts)}"
             raise PolicyError.from_violations(origin, [("currency_code", text)])
 
     return tables

@@ -241,7 +241,7 @@ def find_hour_warnings(fitted_hours: Ints, used_hours: Ints, zone: tzinfo = UTC)
     hours = ", ".join(map(str, np.unique(unseen).tolist()))
     return [
         f"the travel model was fitted without any trips in the hours {hours} ({zone}). It assumes the average speed"
-        " there, so its times may be far off. Use records that cover these hours."
+        " for those hours, so its estimates may be inaccurate. Use records that cover them."
     ]
 
 

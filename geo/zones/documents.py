@@ -37,7 +37,7 @@ class ZoneError(ValueError):
         unlisted_count = self.count - len(self.violations)
         if not unlisted_count:
             return self.violations
-        return (*self.violations, f"and {unlisted_count} more faults")
+        return (*self.violations, f"and {unlisted_count} more errors")
 
 
 def _unpickle_error(violations: tuple[str, ...], count: int) -> ZoneError:
@@ -90,7 +90,7 @@ def read_document(path: Path) -> str:
     try:
         return data.decode("utf-8-sig")
     except UnicodeDecodeError as error:
-        raise ZoneError(f"the document is not in UTF-8: {error}") from error
+        raise ZoneError(f"the document is not valid UTF-8: {error}") from error
 
 
 def format_size_error(size: int) -> str:
@@ -123,4 +123,4 @@ def find_text_violation(text: str, multiline: bool = False) -> str:
     match = pattern.search(text)
     if match is None:
         return ""
-    return f"must not hold the character U+{ord(match[0]):04X} (at position {match.start()}): remove it"
+    return f"must not contain the character U+{ord(match[0]):04X} (at position {match.start()}): remove it"

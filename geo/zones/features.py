@@ -139,7 +139,7 @@ def _check_reference_system(collection: dict[str, Any]) -> None:
     name = properties.get("name") if isinstance(properties, dict) else None
     if isinstance(name, str) and not WGS84_NAME.fullmatch(name):
         short_name = name[:60].encode("ascii", "backslashreplace").decode()
-        raise ZoneError(f'"crs" names {short_name}: convert the document to WGS 84 degrees (RFC 7946, section 4)')
+        raise ZoneError(f'"crs" specifies {short_name}: convert the document to WGS 84 degrees (RFC 7946, section 4)')
 
 
 @dataclass(slots=True)
@@ -156,7 +156,7 @@ class _JsonViolations:
 
     def parse_constant(self, name: str) -> float:
         value = float(name)
-        self.entries.append((value, f"{name} is not a number in JSON"))
+        self.entries.append((value, f"{name} is not a valid JSON number"))
         return value
 
     def parse_float(self, digits: str) -> float:

@@ -148,7 +148,7 @@ def _check_document(zones: list[Zone], built: BuiltPolygons, drawn_indices: list
 
     class_count = len({zone.kind for zone in zones} - {""})
     if class_count > MAX_CLASSES:
-        raise ZoneError(f"{class_count} classes of zones: at most {MAX_CLASSES} are possible")
+        raise ZoneError(f"{class_count} zone classes: at most {MAX_CLASSES} are allowed")
 
 
 def _format_label(feature: Feature) -> str:
@@ -173,7 +173,7 @@ def _parse_name(feature: Feature, violations: Violations, checked: bool) -> str:
 
     name = str(value)
     if len(name) > MAX_NAME_LENGTH:
-        violations.add(feature.index, f"the name has {len(name)} characters; at most {MAX_NAME_LENGTH} are possible")
+        violations.add(feature.index, f"the name has {len(name)} characters; at most {MAX_NAME_LENGTH} are allowed")
     elif violation := find_text_violation(name):
         violations.add(feature.index, f"the name {_format_value(name)} {violation}")
     return name
@@ -256,9 +256,7 @@ def _parse_class(properties: dict[str, Any]) -> str:
     if value is None:
         return ""
     if not isinstance(value, str) or (value and not CLASS_PATTERN.fullmatch(value)):
-        raise ValueError(
-            f"the class must be a word of up to 40 characters out of a-z, 0-9 and _, not {_format_value(value)}"
-        )
+        raise ValueError(f"the class must be up to 40 characters from a-z, 0-9 and _, not {_format_value(value)}")
     return value
 
 
@@ -270,7 +268,7 @@ def _parse_vehicles(properties: dict[str, Any]) -> int:
 
     is_valid = isinstance(names, list) and all(isinstance(name, str) and name in VEHICLES for name in names)
     if not is_valid or not names:
-        raise ValueError(f"vehicles must be a list out of {', '.join(VEHICLES)}, not {_format_value(names)}")
+        raise ValueError(f"vehicles must be a list of one or more of {', '.join(VEHICLES)}, not {_format_value(names)}")
 
     # A ban on bicycles also covers cargo bikes.
     barred_names = {*names, "cargo_bike"} if "bicycle" in names else set(names)

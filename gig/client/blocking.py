@@ -43,7 +43,7 @@ def _get_event_loop() -> asyncio.AbstractEventLoop:
     """Return the shared event loop. Raises RuntimeError after a fork, as neither threads nor gRPC survive one."""
     loop, process_id = _start_loop()
     if process_id != os.getpid():
-        raise RuntimeError("clients do not work after a fork: use the start method 'spawn' of multiprocessing")
+        raise RuntimeError("clients do not work after a fork: use multiprocessing's 'spawn' start method")
     return loop
 
 

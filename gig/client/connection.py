@@ -77,7 +77,7 @@ def _methods() -> dict[str, MethodDescriptor]:
 def get_method(request: Any) -> MethodDescriptor:
     """Return the RPC method for a request, such as PlaceJob for PlaceJobRequest. Raises TypeError if it has none."""
     if not isinstance(request, Message) or request.DESCRIPTOR.full_name not in _methods():
-        raise TypeError(f"{type(request).__name__} is not the request of a method, as GetJobRequest is")
+        raise TypeError(f"{type(request).__name__} is not an RPC request message such as GetJobRequest")
     return _methods()[request.DESCRIPTOR.full_name]
 
 

@@ -224,7 +224,7 @@ class Outbox:
         """Make room by dropping the oldest location batch. Progress reports are never dropped."""
         oldest = next((entry for entry in self._entries.values() if entry.subject == _POSITIONS), None)
         if oldest is None:
-            text = f"{MAX_WAITING_MESSAGES:,} messages wait for the server: connect before you add others"
+            text = f"{MAX_WAITING_MESSAGES:,} messages are already queued: reconnect before adding more"
             raise LimitReached(grpc.StatusCode.RESOURCE_EXHAUSTED, text, reason="OUTBOX_FULL")
 
         self.remove(oldest)
@@ -325,12 +325,12 @@ class OutboxFile(Storage):
             session = self._database.execute("SELECT * FROM session").fetchone()
         except sqlite3.Error as error:
             self.close()
-            raise OSError(f"{path}: {error}; close the other app that uses this file, or name another file") from error
+            raise OSError(f"{path}: {error}; close the other app using this file, or use a different file") from error
 
         owner, self.resume_token, self.last_received, self._last_number = session
         if owner != courier_id:
             self.close()
-            raise ValueError(f"{path} contains messages of the courier {owner!r}: name another file for {courier_id!r}")
+            raise ValueError(f"{path} belongs to courier {owner!r}: use a different file for {courier_id!r}")
 
     def load(self) -> list[Entry]:
         rows = self._database.execute("SELECT place, kind, body, number FROM message ORDER BY place")

@@ -123,7 +123,7 @@ class Credentials:
             token: str | Awaitable[str] = await asyncio.to_thread(self._token)
             return token if isinstance(token, str) else await token
         except OSError as error:
-            raise Unavailable(grpc.StatusCode.UNAVAILABLE, f"there is no new token: {error}") from error
+            raise Unavailable(grpc.StatusCode.UNAVAILABLE, f"could not fetch a token: {error}") from error
 
 
 def _check_sendable(name: str, value: str) -> None:

@@ -139,7 +139,7 @@ def compare(
             return Results(experiment, run_experiment(experiment, folder.path, workers, report), folder)
     except BrokenProcessPool:
         raise ExperimentError(
-            f"processes: a worker process has ended. If it did not run out of memory: {MAIN_GUARD_ADVICE}"
+            f"processes: a worker process died. If it did not run out of memory: {MAIN_GUARD_ADVICE}"
         ) from None
 
 
@@ -204,7 +204,7 @@ def check_arguments(trace: object, variants: object, processes: object = None, r
         raise ExperimentError(f"variants must be a list such as ['plain', 'greedy'], not {variants!r:.60}")
     for variant in variants:
         if not isinstance(variant, Variant | str):
-            raise ExperimentError(f"variants: give a {type(variant).__name__} as a part of Variant('label', ...)")
+            raise ExperimentError(f"variants: wrap the {type(variant).__name__} in Variant('label', ...)")
 
     if processes is not None and not (isinstance(processes, int) and processes >= 1):
         raise ExperimentError(f"processes must be a whole number of at least 1, not {processes!r}")
@@ -221,7 +221,7 @@ def _parse_seeds(value: int | Iterable[int]) -> tuple[int, ...]:
 
     are_whole_numbers = all(isinstance(seed, Integral) and seed >= 0 for seed in seeds)
     if not seeds or not are_whole_numbers or len(set(seeds)) < len(seeds):
-        raise ExperimentError(f"seeds must be a count such as 5, or different whole numbers from 0, not {value!r:.60}")
+        raise ExperimentError(f"seeds must be a count such as 5, or distinct non-negative integers, not {value!r:.60}")
     return tuple(map(int, seeds))
 
 
@@ -230,7 +230,7 @@ def to_behaviour_name(value: object) -> str | None:
     if not isinstance(value, str | Path | None):
         raise ExperimentError(
             f"behaviour must be a preset's name such as 'lively', or a TOML file, not a {type(value).__name__}. "
-            "Give a function as a part of a variant: Variant('label', behaviour=function)"
+            "To use a function, pass it in a variant: Variant('label', behaviour=function)"
         )
     return None if value is None else str(value)
 
@@ -256,7 +256,7 @@ def _load_variant(variant: Variant, trace: Trace) -> design.Variant:
     if not isinstance(policy, str | Path | Policy):
         raise ExperimentError(
             f"variants: the policy of {variant.label!r} is a {type(policy).__name__}: give a preset's name, a file or "
-            "a result of load_policy, and name a plug-in as in matcher=function"
+            "a result of load_policy, and pass plugins by keyword, as in matcher=function"
         )
 
     plugins = load_plugins(**{kind: getattr(variant, kind) for kind in KINDS})

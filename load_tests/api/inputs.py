@@ -51,7 +51,7 @@ def read_trace(
     if not isinstance(path, str | Path):
         raise TraceError(f"path must be the path of a trace, not {path!r:.60}")
     if not isinstance(zones, str | Path | None):
-        raise TraceError(f"zones must be the path of a file of zones, not {zones!r:.60}")
+        raise TraceError(f"zones must be the path to a zone file, not {zones!r:.60}")
 
     options = ReadOptions(
         zones=Path(zones) if zones else None, since=_parse_time("since", since), until=_parse_time("until", until)

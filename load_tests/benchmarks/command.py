@@ -207,7 +207,7 @@ def _run_in_subprocess(arguments: Sequence[str]) -> tuple[Result | None, str | N
             process.terminate()  # in case this process was interrupted
 
         if timed_out:
-            return None, f"it was stopped after {TIMEOUT_S:g} s"
+            return None, f"it timed out after {TIMEOUT_S:g} s"
 
         failure = None
         if code:

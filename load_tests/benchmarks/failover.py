@@ -225,7 +225,7 @@ def _find_problems(result: Result) -> list[str]:
     failed_calls = result["failed_calls_handover"]
     problems = describe_losses(result)
     if failed_calls:
-        problems.append(f"{failed_calls} calls failed while markets moved")
+        problems.append(f"{failed_calls} requests failed while markets were being moved")
     return problems
 
 

@@ -137,8 +137,8 @@ def describe_losses(result: Result) -> list[str]:
     """Describe any lost jobs, duplicates and event log violations in a result."""
     texts = {
         "lost": "{lost} acknowledged jobs were lost",
-        "doubled": "{doubled} jobs or offers were doubled",
-        "violations": "a log breaks its rules: {violations[0]}",
+        "doubled": "{doubled} jobs or offers were duplicated",
+        "violations": "an event log invariant was violated: {violations[0]}",
     }
     return [text.format_map(result) for key, text in texts.items() if result[key]]
 

@@ -104,7 +104,7 @@ async def _index_stream(call: Any, courier_id: str, size: int, until: float) -> 
     acknowledged, refusals = await ack_reader
 
     if acknowledged < last_number or refusals:
-        raise RuntimeError(f"{last_number - acknowledged} batches were not acknowledged, {refusals} were refused")
+        raise RuntimeError(f"{last_number - acknowledged} batches were not acknowledged, {refusals} were rejected")
     return (last_number - number) * size
 
 

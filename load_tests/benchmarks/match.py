@@ -189,7 +189,7 @@ def _to_ms(seconds: float) -> float:
 def _find_problems(result: Result) -> list[str]:
     if set(result["peer_costs"].values()) == {result["cost"]}:
         return []
-    return ["the costs differ: the round does not have the least cost"]
+    return ["the costs differ: the round's solution is not optimal"]
 
 
 def _list_peers(result: Result) -> list[Peer]:

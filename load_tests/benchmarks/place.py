@@ -109,7 +109,7 @@ async def _measure_calls(
 
     await asyncio.gather(*(call_repeatedly(index) for index in range(in_flight)))
     if not latencies:
-        raise RuntimeError("no call ended in the measured time: raise --seconds or lower --in-flight")
+        raise RuntimeError("no request completed during the measurement: raise --seconds or lower --in-flight")
     return len(latencies) / seconds, np.array(latencies)
 
 

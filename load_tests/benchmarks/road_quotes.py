@@ -61,7 +61,7 @@ async def measure_quotes(table: RoadTable, profile: Profile, jobs: OpenJobs) -> 
             await asyncio.sleep(SAMPLE_INTERVAL_S)
 
         if not router.routes:
-            raise RuntimeError(f"OSRM has priced no quote: the router {router.servers[0].problem or 'was too slow'}")
+            raise RuntimeError(f"OSRM routed no quotes: the router {router.servers[0].problem or 'was too slow'}")
         return {"peak_mib": _read_peak_mib(table, profile), "loop_blocked_ms_max": round(max(stalls_s) * 1000, 1)}
     finally:
         await end_tasks(tasks)

@@ -161,7 +161,7 @@ def _measure_accuracy(problem: Problem, url: str) -> Result:
 
     assignment = solve(replace(problem, weights=replace(problem.weights, courier_waiting=0.0)))
     if not assignment.matched.any():
-        raise RuntimeError("no courier is within reach of a job on this map; give more --couriers")
+        raise RuntimeError("no courier is within reach of a job on this map; increase --couriers")
 
     courier = assignment.candidates.courier
     job = assignment.candidates.job

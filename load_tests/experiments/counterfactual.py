@@ -126,7 +126,7 @@ def read_rules(log: Path) -> Rules:
             pricing.update(line.rule for line in event.job_placed.job.fare.lines if line.kind == PRICE_LINE_KIND_PLUGIN)
 
     if not policies:
-        raise TraceError(f"{log}: has no policy; pass a complete log, as `gig log export` writes it")
+        raise TraceError(f"{log}: has no policy; pass a complete log, as written by `gig log export`")
 
     return Rules(
         policy=policies[0],
@@ -317,8 +317,8 @@ def counterfactual(
 
         if missing := plan.find_missing_plugins():
             print_warning(
-                f"plug-ins decided the log ({', '.join(missing)}), but the replay under its own policy runs without"
-                " them. A matcher needs --matchers MODULE:FUNCTION; a pricing plug-in needs `gig replay`"
+                f"the log used plugins ({', '.join(missing)}), but the replay under its own policy runs without"
+                " them. A matcher needs --matchers MODULE:FUNCTION; a pricing plugin needs `gig replay`"
             )
 
         with progress_bar("Replaying") as report:

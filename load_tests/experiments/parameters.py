@@ -103,7 +103,7 @@ def _add_change(changes: dict[str, Any], current: Any, path: str, value: Any) ->
         else:
             node = node.setdefault(name, current if isinstance(current, list) else {})
         if not isinstance(node, dict | list):
-            raise PolicyError(f"{path}: {name} is a single value, and has no parts")
+            raise PolicyError(f"{path}: {name} is a single value and has no subfields")
 
     key = _parse_index(node, last, path) if isinstance(node, list) else last
     node[key] = value

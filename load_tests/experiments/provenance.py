@@ -96,7 +96,7 @@ def unpack_plugins(content: bytes) -> Plugins:
     try:
         plugins = [unpickler.load() for _ in sources]
     except ImportError as error:
-        raise PluginError(f"a plug-in needs {error.name}, which {platform.node()} lacks: install it there") from error
+        raise PluginError(f"a plugin needs {error.name}: install it on {platform.node()}") from error
     return Plugins(**{plugin.kind: plugin for plugin in plugins})
 
 

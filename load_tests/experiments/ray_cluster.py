@@ -19,7 +19,7 @@ from load_tests.traces.errors import ClusterError
 LOCAL = "local"
 AUTO = "auto"
 CONNECT_TIMEOUT_S = 5.0
-NO_CLUSTER = "no Ray cluster runs on this machine: set RAY_ADDRESS, run ray start --head, or use --ray local"
+NO_CLUSTER = "no Ray cluster is running on this machine: set RAY_ADDRESS, run ray start --head, or use --ray local"
 
 
 @contextmanager
@@ -78,7 +78,7 @@ def _require_server(address: str) -> None:
     """Raise ClusterError unless a gRPC server responds at the address. Ray itself would retry for two minutes."""
     target = address.removeprefix("ray://")
     if not target:
-        raise ClusterError(f"the Ray address {address!r} names no host: write HOST:PORT or ray://HOST:PORT")
+        raise ClusterError(f"the Ray address {address!r} is missing a host: use HOST:PORT or ray://HOST:PORT")
     if os.environ.get("RAY_USE_TLS", "0") != "0":
         return
 
@@ -89,5 +89,5 @@ def _require_server(address: str) -> None:
         except grpc.RpcError as error:
             if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:  # any other error means that a server responded
                 raise ClusterError(
-                    f"no Ray cluster responds at {address}: check the address, and that the cluster runs"
+                    f"cannot reach a Ray cluster at {address}: check the address, and that the cluster is running"
                 ) from None

@@ -57,8 +57,8 @@ def replay_on_node(expected_versions: Mapping[str, str], expected_digest: str, i
 
     if _hash_installed_code() != expected_digest:
         return (
-            f"the Ray node {ray.util.get_node_ip_address()} has other source code of gig-dispatch than this machine:"
-            " install the same code on every node, and start Ray again"
+            f"the Ray node {ray.util.get_node_ip_address()} has different gig-dispatch source code from this machine:"
+            " install the same code on every node, and restart Ray"
         )
 
     from load_tests.experiments.runs import execute_run_in_memory

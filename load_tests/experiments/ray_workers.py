@@ -55,7 +55,7 @@ def _fetch_result(task: Any) -> dict[str, bytes]:
     except RayTaskError as error:
         raise error.cause from None
     except RayError as error:
-        raise ClusterError(f"Ray gave up a replay after {MAX_RETRIES} retries: {error}") from error
+        raise ClusterError(f"Ray abandoned a replay after {MAX_RETRIES} retries: {error}") from error
 
     if isinstance(result, str):
         raise ClusterError(result)

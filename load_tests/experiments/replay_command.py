@@ -169,7 +169,7 @@ def replay(
             return
         if instance_format == "cargo":
             fail(
-                "a cargo instance needs its own rules: use one policy, without --seeds, --behaviour, plug-ins or a"
+                "a cargo instance needs its own rules: use one policy, without --seeds, --behaviour, plugins or a"
                 " time range",
                 USAGE,
             )

@@ -225,11 +225,11 @@ class DispatchEnv(gymnasium.Env[Vector, Vector]):
         self, build_scenario: Callable[[int], Scenario], reward: str | Mapping[str, float], jobs: int, candidates: int
     ) -> None:
         if not all(isinstance(count, Integral) and count >= 1 for count in (jobs, candidates)):
-            raise ExperimentError(f"jobs and candidates must be whole numbers from 1, not {jobs!r} and {candidates!r}")
+            raise ExperimentError(f"jobs and candidates must be positive integers, not {jobs!r} and {candidates!r}")
 
         weights = {reward: 1.0} if isinstance(reward, str) else reward
         if not isinstance(weights, Mapping) or not weights:
-            raise ExperimentError(f"reward must be the name of a measure, or weights by name, not {reward!r:.60}")
+            raise ExperimentError(f"reward must be a measure name or a dict of weights, not {reward!r:.60}")
         for name, weight in weights.items():
             if not (isinstance(name, str) and isinstance(weight, Real) and isfinite(weight)):
                 raise ExperimentError(f"reward needs a finite weight for each name, not {name!r}: {weight!r}")
@@ -281,7 +281,7 @@ class DispatchEnv(gymnasium.Env[Vector, Vector]):
         if not hasattr(self, "record"):
             raise gymnasium.error.ResetNeeded("call reset() before step()")
         if np.shape(action) != self.action_space.shape:
-            raise ValueError(f"an action needs the shape {self.action_space.shape}, got {np.shape(action)}")
+            raise ValueError(f"the action must have shape {self.action_space.shape}, got {np.shape(action)}")
 
         view = self._view
         if view is not None:

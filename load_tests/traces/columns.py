@@ -93,7 +93,7 @@ def _check_type(path: Path, field: pa.Field, kinds: Sequence[Callable[[pa.DataTy
     value_type = field.type.value_type if pa.types.is_dictionary(field.type) else field.type
     if not any(kind(value_type) for kind in (*kinds, *TEXTS)):
         expected = "times" if kinds is TIMES else "numbers"
-        raise TraceError(f"{path}: column {field.name} must hold {expected}, not {value_type}")
+        raise TraceError(f"{path}: column {field.name} must contain {expected}, not {value_type}")
 
 
 def _decode_categories(column: pa.Array) -> pa.Array:

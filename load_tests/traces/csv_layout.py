@@ -54,7 +54,7 @@ class Layout(BaseModel):
         try:
             round_trip = datetime.strptime(example.strftime(notation), notation).replace(tzinfo=UTC)
         except re.error as error:
-            raise ValueError("must name each part of a time once") from error
+            raise ValueError("must not repeat a format directive") from error
 
         if round_trip != example:
             raise ValueError("must contain the date, the hour and the minute, such as %d/%m/%Y %H:%M")
@@ -119,9 +119,7 @@ def rename_columns(path: Path, table: pa.Table, origins: Mapping[str, Origin]) -
         for part in parts:
             if normalise_name(part) not in table.column_names:
                 available = ", ".join(table.column_names)
-                raise TraceError(
-                    f"{path}: has no column {part!r}, which the layout names for {name}; found: {available}"
-                )
+                raise TraceError(f"{path}: has no column {part!r}, which the layout maps to {name}; found: {available}")
         columns[name] = pc.binary_join_element_wise(*(table[normalise_name(part)] for part in parts), " ")
 
     return pa.table(columns)

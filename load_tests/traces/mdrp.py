@@ -167,7 +167,7 @@ def _parse_order(row: Row, restaurants: dict[str, Restaurant]) -> MealOrder:
     if order.restaurant not in restaurants:
         raise TraceError(f"{row.where}: restaurant {order.restaurant!r} is not in restaurants.txt")
     if order.name in restaurants:
-        raise TraceError(f"{row.where}: order {order.name!r} has the name of a restaurant: rename one of them")
+        raise TraceError(f"{row.where}: order {order.name!r} has the same name as a restaurant: rename one of them")
     if order.ready < order.placement:
         raise TraceError(f"{row.where}: ready_time is before placement_time")
 
@@ -191,7 +191,7 @@ def _parse_shift(row: Row) -> Shift:
 def _read_parameters(path: Path) -> Parameters:
     rows = read_rows(path)
     if len(rows) != 1:
-        raise TraceError(f"{path}: must have a header and one line")
+        raise TraceError(f"{path}: must have a header and exactly one data row")
 
     row = rows[0]
     return Parameters(

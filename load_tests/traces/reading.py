@@ -100,7 +100,7 @@ def find_format(path: Path, name: str | None = None) -> Format:
 
     advice = ""
     if is_csv(path) and read_csv_names(path):
-        advice = f"; name your own columns in {layout_path(path).name}"
+        advice = f"; map your column names in {layout_path(path).name}"
     raise TraceError(f"{path}: not in any of the formats {_list_formats()}{_suggest_format(path)}{advice}")
 
 
@@ -253,7 +253,7 @@ def _suggest_format(path: Path) -> str:
 
     nearest = min(candidates, key=lambda name: candidates[name][0])
     _, missing, names = candidates[nearest]
-    return f"; it is most similar to {nearest}, but lacks {', '.join(missing)}; found: {', '.join(sorted(names))}"
+    return f"; it is closest to {nearest}, but is missing {', '.join(missing)}; found: {', '.join(sorted(names))}"
 
 
 def _find_encoding_problem(path: Path) -> str:

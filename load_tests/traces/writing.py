@@ -72,7 +72,7 @@ def write_trace(source: TraceSource, out: Path, select: Selection = select_all, 
             raise TraceError(f"{out}: is a file; choose another folder")
         other_files = sorted(path.name for path in out.iterdir() if path.name not in FILES)
         if other_files:
-            raise TraceError(f"{out}: exists and holds other files, such as {other_files[0]}; choose another folder")
+            raise TraceError(f"{out}: already contains other files, such as {other_files[0]}; choose another folder")
 
     unfinished = out.with_name(f"{out.name}.unfinished")
     shutil.rmtree(unfinished, ignore_errors=True)
@@ -109,5 +109,5 @@ def write_trace(source: TraceSource, out: Path, select: Selection = select_all, 
 
 
 def _explain_empty(source: TraceSource) -> str:
-    summary = f"{source.metadata.name}: no request to write from {pluralise(source.tally.rows, 'row')}"
+    summary = f"{source.metadata.name}: no requests to write from {pluralise(source.tally.rows, 'row')}"
     return "\n".join([summary, *source.tally.lines()])

@@ -34,7 +34,7 @@ class Columnar:
     __dataclass_fields__: ClassVar[dict[str, Field[Any]]]
 
     def __init__(self, **columns: Any) -> None:
-        raise NotImplementedError("a table is a dataclass")
+        raise NotImplementedError("Columnar subclasses must be dataclasses")
 
     def select(self, rows: Ints | Bools | slice) -> Self:
         """Select rows by index, mask or slice."""

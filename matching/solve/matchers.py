@@ -166,7 +166,7 @@ def _parse_costs(name: str, seconds: npt.ArrayLike | None, default: Ints) -> Int
 
     values = np.asarray(seconds, np.float64)
     if values.shape != default.shape or np.isnan(values).any():
-        raise ValueError(f"{name} needs the shape {default.shape} and no NaN; it has the shape {values.shape}")
+        raise ValueError(f"{name} must have shape {default.shape} and contain no NaN; got shape {values.shape}")
 
     costs: Ints = np.rint(values.clip(-MAX_COST_S, MAX_COST_S) * PER_SECOND).astype(np.int64)
     return costs
@@ -350,9 +350,9 @@ def _find_broken_limit(problem: Problem, candidates: Candidates, route: Route) -
         if job in candidates.jobs[candidates.courier == courier]:
             continue
         if problem.jobs.queue_zone[job] != MISSING:
-            return "the queue of the pickup's zone decides who is a candidate"
+            return "a job in a queue zone can only go to one of its candidates"
         if not np.isnan(problem.couriers.destination_latitude[courier]):
-            return "a courier with a destination gets only the jobs for which they are a candidate"
+            return "a courier with a destination can only take jobs for which they are a candidate"
 
     return None
 
@@ -361,14 +361,14 @@ def _parse_stop_order(problem: Problem, route: Route, stops: Sequence[int], acce
     """Validate a route's stop sequence and convert it to ``Points`` numbering."""
     required_stops = [ACCEPTED] * accepted + np.repeat(route.jobs, lengths[list(route.jobs)]).tolist()
     if sorted(stops) != required_stops:
-        raise ValueError(f"the stops of courier {route.courier} must be an order of {required_stops}, got {stops}")
+        raise ValueError(f"courier {route.courier}'s stops must be a permutation of {required_stops}, got {stops}")
 
     sharing = problem.sharing
     frozen = accepted
     if sharing.insertion is not Insertion.APPEND:
         frozen = min(sharing.frozen_stops, accepted)
     if list(stops[:frozen]) != [ACCEPTED] * frozen:
-        raise ValueError(f"by matching.sharing, the first {frozen} stops of courier {route.courier} must be ACCEPTED")
+        raise ValueError(f"matching.sharing requires courier {route.courier}'s first {frozen} stops to be ACCEPTED")
 
     # Points are numbered in sorted stop order, so a stop's rank is its point index.
     return np.argsort(np.argsort(stops, kind="stable"))

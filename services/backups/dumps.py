@@ -90,4 +90,4 @@ def _run(program: Path, options: list[str], dsn: str = "", **streams: Any) -> It
         if process.returncode:
             errors.seek(0)
             message = " ".join(errors.read().decode(errors="replace").split())
-            raise BackupError(f"{program.name} ended with code {process.returncode}: {message}")
+            raise BackupError(f"{program.name} exited with code {process.returncode}: {message}")

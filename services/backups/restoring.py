@@ -174,11 +174,11 @@ def restore_files(
         target = locate_file(name, settings)
         if os.path.lexists(target):
             if not target.is_file() or compute_checksum(target) != checksum:
-                yield f"{target} stays as it is, but differs from the backup's {source}"
+                yield f"{target} was left unchanged, but differs from the backup's {source}"
         elif Path(os.path.realpath(target)).is_relative_to(root.resolve()):
             _copy_new_file(source, target, undo)
         else:
-            raise BackupError(f"a symbolic link leads {target} out of {root.resolve()}: restore in an empty folder")
+            raise BackupError(f"a symbolic link puts {target} outside {root.resolve()}: restore in an empty folder")
 
 
 # --- The database

@@ -64,7 +64,7 @@ class BackupSchedule:
             await connection.close()
 
         if has_markets:
-            log.info("%s has no backup by this version, so the server backs up before it starts", self._folder)
+            log.info("%s has no backup from this version; backing up before starting", self._folder)
             await self._back_up()
 
     async def keep_backing_up(self) -> None:
@@ -83,7 +83,7 @@ class BackupSchedule:
             self.status.failure = redact_error(error)
 
         if self.status.failure:
-            log.error("the backup has failed: %s", self.status.failure)
+            log.error("backup failed: %s", self.status.failure)
         else:
             self.status.newest_s = began_s
             log.info("backed up to %s", self._folder)

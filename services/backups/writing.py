@@ -177,7 +177,7 @@ def _check_owner(folder: Path, logs: Mapping[str, SavedLog]) -> None:
     if newest is None:
         return
     if not any(log.first_time == logs[name].first_time for name, log in newest.logs.items() if name in logs):
-        raise BackupError(f"{folder} holds the backups of another market: restore them, or choose another folder")
+        raise BackupError(f"{folder} contains backups of another market: restore them, or choose another folder")
 
 
 # --- Shared files. Every backup verifies them, so that a corrupt one is replaced rather than reused.

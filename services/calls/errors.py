@@ -128,7 +128,7 @@ def report_unexpected(path: str, error: Exception) -> status_pb2.Status:
     The exception message is neither logged nor sent, because it may contain user input.
     """
     if isinstance(error, DATABASE_ERRORS):
-        return to_status(errors.MarketUnavailable("DATABASE_AWAY", "the database does not respond: try again"))
+        return to_status(errors.MarketUnavailable("DATABASE_AWAY", "the database is not responding: try again"))
 
     incident = secrets.token_hex(4)
     log.error("incident %s in %s: %s", incident, path, redacted_traceback(error))
@@ -138,7 +138,7 @@ def report_unexpected(path: str, error: Exception) -> status_pb2.Status:
 
 def too_large(size: int, max_bytes: int) -> status_pb2.Status:
     """Return the status for a response that is too large to send. Both sizes are in bytes."""
-    text = f"the response has {size:,} bytes, and at most {max_bytes:,} can be sent: ask for fewer items"
+    text = f"the response is {size:,} bytes, but the limit is {max_bytes:,}: request fewer items"
     return with_reason(grpc.StatusCode.RESOURCE_EXHAUSTED, "ANSWER_TOO_LARGE", text)
 
 

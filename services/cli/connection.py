@@ -101,7 +101,7 @@ class RunningServer:
             timeout_s: The RPC timeout, in wall-clock seconds.
         """
         if changes and not self.operator and not self.token:
-            fail("--operator is required: give your id, or set --token", USAGE)
+            fail("--operator is required: pass your ID, or set --token", USAGE)
 
         if self.token:
             # The token identifies the caller, so the ID may be empty.
@@ -122,7 +122,7 @@ class RunningServer:
         except Unavailable as error:
             if error.reason:  # the error came from the server itself, so it is reachable
                 fail(error.message, FAILED)
-            fail(f"no server responds at {target}: run gig serve, or set --target or GIG_TARGET ({error})", FAILED)
+            fail(f"cannot reach a server at {target}: run gig serve, or set --target or GIG_TARGET ({error})", FAILED)
         except NotAuthenticated as error:
             fail(f"{error}; {self._describe_token_origin()}", USAGE)
         except CallError as error:

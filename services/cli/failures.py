@@ -78,7 +78,7 @@ def _explain_error(error: Exception) -> tuple[str, int] | None:
     if isinstance(error, asyncpg.ClientConfigurationError):
         return f"database_url: {error}", USAGE
     if isinstance(error, asyncpg.ReadOnlySQLTransactionError):
-        return "this user or database can only read: set --database-url to the URL that the server uses", FAILED
+        return "this user or database is read-only: set --database-url to the URL that the server uses", FAILED
     if isinstance(error, (ConnectionError, socket.gaierror)):
         return f"cannot reach the database ({error}): start it, or correct --database-url", FAILED
     if isinstance(error, FileNotFoundError) and error.filename:

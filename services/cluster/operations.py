@@ -99,12 +99,12 @@ async def move(connection: Client, market_id: str, worker_id: str) -> Record:
             break
 
     if owner is None:
-        raise NotFound("market", market_id, f"no worker serves a market {market_id!r}: see gig cluster markets")
+        raise NotFound("market", market_id, f"no worker serves market {market_id!r}: see gig cluster markets")
     if owner.process_id == worker_id:
-        raise WrongState("ALREADY_THERE", f"worker {worker_id!r} serves market {market_id!r} already")
+        raise WrongState("ALREADY_THERE", f"worker {worker_id!r} already serves market {market_id!r}")
     if worker_id not in standbys:
         names = ", ".join(standbys) or "none: start another worker with this market"
-        text = f"worker {worker_id!r} does not stand by for market {market_id!r}; workers that do: {names}"
+        text = f"worker {worker_id!r} is not a standby for market {market_id!r}; standby workers: {names}"
         raise WrongState("NOT_STANDING_BY", text)
 
     for other in standbys:
@@ -135,7 +135,7 @@ async def drain(connection: Client, worker_id: str, *, force: bool = False) -> R
     ]
     if without_standby and not force:
         names = ", ".join(without_standby)
-        text = f"no other worker stands by for {names}: start one first, or use --force to stop serving them"
+        text = f"there is no standby worker for {names}: start one first, or use --force to stop serving them"
         raise WrongState("NO_STANDBY", text)
 
     return await send_command(connection, worker_id, DRAIN)

@@ -46,7 +46,7 @@ SUCCESSOR_LIMIT_S = 10.0
 ROLE: Final = "worker"
 # Database connections: one for the locks, several for the logs and their projections, and one per read request.
 CONNECTIONS = 12
-OTHER_DATABASE = "market %r is served from another database, by %s: this worker waits until that one stops"
+OTHER_DATABASE = "market %r is being served from another database by %s: standing by until that worker stops"
 
 
 class Worker:
@@ -126,7 +126,7 @@ class Worker:
             replica.retire()
 
         await asyncio.gather(*(self._pass_on(replica) for replica in active_replicas))
-        log.info("passed %d markets on; this worker takes no others", len(active_replicas))
+        log.info("handed over %d markets; this worker will not take on any more", len(active_replicas))
         return {"markets": sorted(replica.market_id for replica in active_replicas)}
 
     async def _pass_on(self, replica: Replica) -> None:
@@ -201,7 +201,7 @@ class Worker:
         """Give up all markets while NATS is unreachable, because no requests can arrive."""
         while True:
             await self._bus.wait_until_lost(BUS_LIMIT_S)
-            await self._give_up("no NATS server responds")
+            await self._give_up("NATS is unreachable")
             await self._hold_back_until(self._bus.wait_until_reached)
             for replica in self._replicas.values():
                 replica.compete()  # if every worker lost the bus, they would otherwise all wait for each other
@@ -219,7 +219,7 @@ class Worker:
             silent_s = min(silent_s, self._markets.database_silent_s)
 
             if silent_s > DATABASE_LIMIT_S:
-                await self._give_up("the database does not respond")
+                await self._give_up("the database is not responding")
                 for replica in self._replicas.values():
                     if not self._get_states_elsewhere(replica.market_id):
                         replica.compete()  # there is no other worker to wait for
@@ -308,7 +308,7 @@ async def run_worker(settings: ClusterSettings) -> None:
                 for lost in (markets.supervision.lost, bus.lost):
                     lost.add_done_callback(lambda _lost: stop.set())
                 await stop.wait()
-                log.info("passing the markets on")
+                log.info("handing over all markets")
                 await worker.stop()
 
             if bus.lost.done():

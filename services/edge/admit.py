@@ -48,7 +48,7 @@ ACCEPT_LANGUAGE = "accept-language"
 ORIGIN_KEYS = (MARKET, TRACEPARENT, ACCEPT_LANGUAGE, ROLE)
 # For rate limiting, a page counts as one call, plus one more for every full block of this many items.
 ITEMS_PER_CALL = 100
-NOT_A_REQUEST = errors.invalid_argument([], "the request is not a message of this method's type")
+NOT_A_REQUEST = errors.invalid_argument([], "the request body is not a valid message for this method")
 
 
 class InvalidRequest(errors.FailedCall):
@@ -201,7 +201,7 @@ _NOT_WITH_KEY = ("AccessService/", "WebhookService/", "TransparencyService/Expor
 def check_role(method: Method, caller: Caller) -> None:
     """Raise NotAllowed if none of the caller's roles may call the method, or if it is off limits to their API key."""
     if caller.is_key and method.path.startswith(_NOT_WITH_KEY):
-        raise NotAllowed("NOT_WITH_KEY", f"a key cannot call {method.path}: sign in", method=method.path)
+        raise NotAllowed("NOT_WITH_KEY", f"an API key cannot call {method.path}: sign in instead", method=method.path)
 
     if method.access.roles.isdisjoint(caller.roles):
         raise _not_your_role(method)

@@ -97,7 +97,7 @@ def build_token_verifier(settings: Settings) -> Tokens:
     try:
         if path is None and provider is None:
             load_development_issuer(settings.data_dir)
-            log.info("tokens are checked with the development key in %s", settings.data_dir)
+            log.info("verifying tokens with the development key in %s", settings.data_dir)
             path = settings.data_dir / JWKS_FILE
         keys = None if path is None else KeyFile(path)
     except (KeysError, OSError) as error:

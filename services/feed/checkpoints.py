@@ -28,7 +28,7 @@ log = logging.getLogger(__name__)
 
 LOST = "Market %s has lost %d published events, %d to %d, in a failover or a restore: the feed continues on branch %d"
 OUTDATED = (
-    "the database has an earlier state of the market than the feed has published: waiting until a worker continues the "
+    "the market's log in this database is behind what the feed has published: waiting until a worker resumes the "
     "market there. If workers use another database, give the feed their URL"
 )
 

@@ -210,7 +210,7 @@ class Feed:
         """Publish events until the task is cancelled."""
         log_ends = await self._read_log_ends()
         for market_id in sorted(self._only - log_ends.keys()):
-            log.warning("The database has no market %s yet. Check the id, or start the market", market_id)
+            log.warning("The database has no market %s yet. Check the ID, or start the market", market_id)
 
         async with asyncio.TaskGroup() as group:
             while True:
@@ -232,7 +232,7 @@ class Feed:
                     log.info("Waiting for the first worker of this version, which prepares the database")
                 has_logged = True
             except DATABASE_ERRORS as error:
-                log.warning("The database does not respond (%s). Trying again", redact_error(error))
+                log.warning("The database is not responding (%s). Retrying", redact_error(error))
             await asyncio.sleep(RETRY_AFTER_S)
 
     def _follow(self, group: asyncio.TaskGroup, market_id: str, epoch: int, length: int) -> None:

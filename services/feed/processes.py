@@ -77,7 +77,7 @@ async def run_until_stopped(client: Client, work: Coroutine[Any, Any, None]) -> 
         if work_task.done():
             work_task.result()
         elif closed_task.done():
-            raise FeedError("NATS has closed the connection: check the user in the setting nats, and start again")
+            raise FeedError("NATS has closed the connection: check the user in the nats setting, then restart")
         else:
             log.info("stopped")
     finally:

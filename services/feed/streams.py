@@ -154,7 +154,7 @@ async def follow_messages(
         except NatsClientError as error:
             if temporary and await _is_lost(reader):
                 raise ConsumerLost from None
-            log.warning("Cannot read from NATS (%s). Trying again", type(error).__name__)
+            log.warning("Cannot read from NATS (%s). Retrying", type(error).__name__)
             await asyncio.sleep(RETRY_AFTER_S)
             messages = []
 

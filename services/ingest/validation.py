@@ -65,7 +65,7 @@ def find_shape_violation(batch: courier_pb.LocationBatch) -> tuple[str, str] | N
     """Return (field path, description) if a column has the wrong length or a time is out of range, otherwise None."""
     count = len(batch.latitudes)
     if not 1 <= count <= MAX_BATCH:
-        return "locations.latitudes", f"must hold 1 to {MAX_BATCH} positions, not {count}"
+        return "locations.latitudes", f"must contain 1 to {MAX_BATCH} positions, not {count}"
     if len(batch.longitudes) != count:
         return "locations.longitudes", f"must have as many values as latitudes ({count}), not {len(batch.longitudes)}"
     for column in ("offsets_ms", "accuracies_metres"):
@@ -155,8 +155,8 @@ def _describe_violation(batch: courier_pb.LocationBatch, index: int, violation: 
 def _describe_time(ahead_s: float) -> str:
     """Describe a timestamp that is ``ahead_s`` seconds ahead of the server's clock, or behind it if negative."""
     if ahead_s > 0:
-        return f"is {ahead_s:.0f} s after the server's time: set the device's clock, or send client_time"
-    return f"is {-ahead_s / 3600:.1f} h before the server's time: positions must be at most 24 hours old"
+        return f"is {ahead_s:.0f} s ahead of the server's clock: set the device's clock, or send client_time"
+    return f"is {-ahead_s / 3600:.1f} h behind the server's clock: positions must be at most 24 hours old"
 
 
 # --- Notices
@@ -168,10 +168,10 @@ NOTICE_EVERY_MS = 60_000
 
 _CAUSES = {
     "impossible": "latitude or longitude is not a number, or out of range",
-    "offset": "offsets_ms is above 24 hours",
+    "offset": "offsets_ms exceeds 24 hours",
     "too_old": "they are more than 24 hours old by the device's clock",
-    "future": "they are after the server's time: the device's clock is ahead",
-    "shape": "the columns of the batch do not fit together",
+    "future": "they are in the future: the device's clock is ahead",
+    "shape": "the batch is malformed",
     "failed": "the server could not process them",
     "stale": "they are older than the known position: the device's clock may be behind",
     "inaccurate": f"their accuracy is worse than {MAX_ACCURACY_M} m",

@@ -83,7 +83,7 @@ def _install(mirror: str) -> Path:
     """Install the version that the mirror offers, unless it is already installed."""
     architecture = ARCHITECTURES.get(platform.machine())
     if architecture is None:
-        raise LookupError(f"there is no package for the processor {platform.machine()}")
+        raise LookupError(f"there is no package for the architecture {platform.machine()}")
 
     index_url = f"{mirror}/dists/{RELEASE}/main/binary-{architecture}/Packages.xz"
     with urlopen(index_url, timeout=TIMEOUT_S) as response, lzma.open(response, "rt", encoding="utf-8-sig") as lines:
@@ -118,7 +118,7 @@ def _download(url: str, package: Package) -> bytes:
     with urlopen(url, timeout=TIMEOUT_S) as response:
         content: bytes = response.read(package.size + 1)
     if len(content) != package.size or hashlib.sha256(content).hexdigest() != package.sha256:
-        raise ValueError(f"the package is damaged: it differs from its checksum in the index ({len(content)} bytes)")
+        raise ValueError(f"the package is damaged: it does not match the checksum in the index ({len(content)} bytes)")
     return content
 
 
@@ -131,7 +131,7 @@ def extract_program(package: bytes) -> bytes:
             if is_program and (file := archive.extractfile(member)):
                 return file.read()
 
-    raise LookupError(f"the package contains no program {PROGRAM}")
+    raise LookupError(f"the package does not contain {PROGRAM}")
 
 
 def _read_ar_members(archive: IO[bytes]) -> Iterator[tuple[str, bytes]]:
@@ -152,6 +152,6 @@ def _install_program(content: bytes, staging: Path, destination: Path) -> None:
         for path in (staging, program):
             path.chmod(0o755)  # let other users run it
         if read_version(program) < MIN_VERSION:
-            raise ValueError("the program does not run on this system, which may have another C library")
+            raise ValueError("the program does not run on this system, which may use a different C library")
 
     move_into_place(staging, destination)

@@ -258,9 +258,9 @@ def fetch_route_table(url: str, starts: Floats, ends: Floats) -> Routes:
             connection.request("GET", f"/table/v1/any/{places}?{query}&annotations=distance,duration")
             table = json.load(connection.getresponse())
     except (OSError, HTTPException, ValueError) as error:
-        raise RoadsError(f"osrm-routed ended, perhaps because the machine ran out of memory: {error}") from error
+        raise RoadsError(f"osrm-routed exited, perhaps because the machine ran out of memory: {error}") from error
     if table["code"] != "Ok":
-        raise RoadsError(f"osrm-routed computed no table: {table.get('message', table['code'])}")
+        raise RoadsError(f"osrm-routed could not compute the table: {table.get('message', table['code'])}")
 
     # OSRM returns coordinates as (longitude, latitude).
     snapped = np.array([source["location"][::-1] for source in table["sources"]])

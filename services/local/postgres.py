@@ -76,7 +76,7 @@ class SystemUser:
             return cls(entry.pw_uid, entry.pw_gid, switch=True)
 
         raise EmbeddedPostgresError(
-            "PostgreSQL does not run as root, and there is neither a user postgres nor a user nobody: add one, start "
+            "PostgreSQL does not run as root, and there is no user named postgres or nobody: add one, start "
             "as another user, or set GIG_DATABASE_URL"
         )
 
@@ -194,7 +194,7 @@ class EmbeddedPostgres:
             holder = self._lock.read().strip() or "unknown"
             self._unlock()
             raise EmbeddedPostgresError(
-                f"process {holder} already uses {self.data_dir}: stop it, or choose another --data-dir"
+                f"process {holder} is already using {self.data_dir}: stop it, or choose another --data-dir"
             ) from error
 
         self._lock.truncate(0)
@@ -217,7 +217,7 @@ class EmbeddedPostgres:
     def _format_install_advice(self, required_version: str | None) -> str:
         """Return advice on installing the required major version, or any version if there is no requirement."""
         if self._postgres_bin is not None:
-            return f"The server looked only in {self._postgres_bin}: correct or remove the setting postgres_bin"
+            return f"The server looked only in {self._postgres_bin}: correct or remove the postgres_bin setting"
 
         command = f"gig postgres install {required_version or ''}".strip()
         install = f"run `{command}`"

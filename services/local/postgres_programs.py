@@ -68,7 +68,7 @@ def find_client_programs(min_version: int, first_folder: Path | None) -> tuple[P
     suitable = [(folder, version) for folder, version in versions.items() if version >= min_version]
     if not suitable:
         raise ProgramsMissing(
-            f"pg_dump and psql of PostgreSQL {min_version} or newer were not found: run `gig postgres install "
+            f"pg_dump and psql from PostgreSQL {min_version} or newer were not found: run `gig postgres install "
             f"{min_version}`, or install your system's package"
         )
     return min(suitable, key=itemgetter(1))

@@ -22,7 +22,7 @@ from services.runtime.extras import install_advice
 from services.runtime.progress import ProgressCallback, ignore_progress
 from services.runtime.settings import SettingsError
 
-MISSING_EXTRA = f"reading an OpenStreetMap extract needs the extra roads. {install_advice('roads')}"
+MISSING_EXTRA = f"reading an OpenStreetMap extract requires the roads extra. {install_advice('roads')}"
 
 
 def open_roads(path: Path) -> RoadTable:
@@ -129,8 +129,7 @@ def _write_tables(
     if not tables:
         names = " or ".join(profile.name.lower() for profile in sorted(profiles))
         raise RoadsError(
-            f"has no streets for the profile {names};"
-            " it needs ways with the tag highway, and their nodes with ids above 0"
+            f"has no streets for the profile {names}; it needs ways with a highway tag whose nodes have positive IDs"
         )
 
     save_tables({profile: result.table for profile, result in tables.items()}, folder)
@@ -161,7 +160,7 @@ def _draft_network(out: Path) -> Iterator[tuple[Path, Path]]:
                     destination.rename(scratch / "old")
                 draft.replace(destination)
     except BlockingIOError:
-        raise RoadsError(f"--out {out}: another process is preparing this network; wait for it to end") from None
+        raise RoadsError(f"--out {out}: another process is preparing this network; wait for it to finish") from None
     except OSError as error:
         raise RoadsError(f"--out {out}: cannot be written: {error}") from error
 

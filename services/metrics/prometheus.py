@@ -50,7 +50,7 @@ async def find_or_install() -> str:
     try:
         folder = await install_package("prometheus", VERSIONS, INSTALLED, CONDA_CHANNEL)
     except (ModuleNotFoundError, InstallationFailed) as error:
-        cause = "that needs the extra `postgres`" if isinstance(error, ModuleNotFoundError) else error
+        cause = "the `postgres` extra is required" if isinstance(error, ModuleNotFoundError) else error
         raise InstallationFailed(
             f"cannot install Prometheus from {CONDA_CHANNEL}: {cause}. You can install your system's package instead"
         ) from None
@@ -156,11 +156,11 @@ async def run(program: str, folder: Path, target: ScrapeTarget, port: int, inter
         _stop(process)
 
     if process.returncode < 0:
-        return f"Prometheus was ended by signal {-process.returncode}"
+        return f"Prometheus was killed by signal {-process.returncode}"
 
     lines = (folder / LOG_FILE).read_text("utf-8-sig", "replace").strip().splitlines()
     last_line = lines[-1] if lines else "its log is empty"
-    return f"Prometheus ended with code {process.returncode}: {last_line}"
+    return f"Prometheus exited with code {process.returncode}: {last_line}"
 
 
 def _stop(process: subprocess.Popen[bytes]) -> None:
@@ -291,7 +291,7 @@ class EmbeddedPrometheus:
 
                 if monotonic() - began_s > MAX_RESTART_PAUSE_S:
                     pause_s = RESTART_PAUSE_S
-                log.warning("%s. Dispatch goes on; Prometheus starts again in %g s", cause, pause_s)
+                log.warning("%s. Dispatch is unaffected; restarting Prometheus in %g s", cause, pause_s)
                 await asyncio.sleep(pause_s)
                 pause_s = min(2 * pause_s, MAX_RESTART_PAUSE_S)
 
@@ -315,7 +315,7 @@ async def _wait_for_program(status: PrometheusStatus) -> str:
         try:
             return await find_or_install()
         except InstallationFailed as error:
-            log.warning("the dashboards have no curves: %s", error)
+            log.warning("dashboard charts are unavailable: %s", error)
 
         status.reason = NoPrometheus.CANNOT_INSTALL
         await asyncio.sleep(INSTALL_PAUSE_S)

@@ -132,10 +132,10 @@ class RouterClient:
                 try:
                     return parse(json.loads(await _read_body(response)))
                 except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError):
-                    text = f"does not respond as OSRM or Valhalla do (HTTP status {response.status})"
+                    text = f"did not return an OSRM or Valhalla response (HTTP status {response.status})"
                     raise NotUnderstood(text) from None
         except TimeoutError:
-            raise RouterError(f"does not respond within {REQUEST_TIMEOUT_S:g} s") from None
+            raise RouterError(f"did not respond within {REQUEST_TIMEOUT_S:g} s") from None
         except (aiohttp.ClientError, OSError, ValueError) as error:  # their messages may contain the URL
             raise RouterError(f"cannot be reached ({redact_error(error)})") from None
 
@@ -202,7 +202,7 @@ def read_response(response: Mapping[str, Any], with_line: bool) -> tuple[Route, 
     start, end = response["waypoints"]
     route = Route(*map(float, (best_route["distance"], best_route["duration"], start["distance"], end["distance"])))
     if not all(0 <= number < inf for number in route):
-        raise ValueError("a distance or duration is not a length")
+        raise ValueError("a distance or duration is negative or not finite")
 
     points = best_route["geometry"]["coordinates"] if with_line else ()
     return route, [(float(latitude), float(longitude)) for longitude, latitude in points]

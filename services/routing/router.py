@@ -183,7 +183,7 @@ class Routers:
         }
 
     def _build_own_server(self, network: Path, profile: Profile) -> OwnServer:
-        name = f"osrm-routed of {network.name} ({profile.name.lower()})"
+        name = f"osrm-routed for {network.name} ({profile.name.lower()})"
         return OwnServer(
             name, self._build_client(""), self._request_seconds, get_graph_path(get_network_folder(network), profile)
         )

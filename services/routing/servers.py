@@ -122,7 +122,7 @@ class WatchedServer:
     def _mark_down(self, problem: str) -> None:
         if not self.problem:
             self.down_since_s = monotonic()
-            log.warning("the router %s %s; until it is back, prices rest on estimates and say so", self.name, problem)
+            log.warning("the router %s %s; until it is back, prices are marked as estimates", self.name, problem)
         self.is_up = False
         self.problem = problem
         self.checked.set()
@@ -154,7 +154,7 @@ class OwnServer(WatchedServer):
             try:
                 programs = osrm.find_osrm() or await _install_osrm_once()
                 reason = await self._run_once(programs)
-                problem = f"has ended: {reason}"
+                problem = f"has exited: {reason}"
             except RoadsError as error:
                 problem = f"cannot start: {error}"
             except (OSError, subprocess.SubprocessError) as error:

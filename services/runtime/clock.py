@@ -80,7 +80,7 @@ def describe_skew(skew_us: int) -> str:
     direction = "ahead of" if skew_us > 0 else "behind"
     remedy = "restart the server"
     if skew_us > 0:
-        remedy = f"stop the server for {amount} in total, at once or in several stops, or restore a backup"
+        remedy = f"stop the server for {amount} in total (in one outage or several), or restore a backup"
     return (
         f"The market's clock is {amount} {direction} the system clock. If the system clock is wrong, correct it. "
         f"Otherwise bookings and deadlines are off by that much: {remedy}. "

@@ -30,7 +30,7 @@ def _check_urls(urls: str) -> str:
             raise PydanticCustomError(
                 "nats",
                 "must be URLs such as nats://user:password@host:4222 or tls://host:4222, separated by commas; "
-                "write other characters than letters and digits in the password as %XX",
+                "percent-encode any special characters in the password as %XX",
             )
     return urls
 

@@ -30,7 +30,7 @@ def resolve_market_settings(settings: Settings) -> dict[str, Settings]:
     tables = read_toml(settings.markets, "markets")
     violations = [*_find_violations(tables)]
     if not tables:
-        violations = ["the file has no market: add a table for each one, for example [paris]"]
+        violations = ["the file does not define any markets: add a table for each one, for example [paris]"]
 
     market_ids = settings.market if "market" in settings.model_fields_set else tuple(tables)
     violations += [f"there is no table for market {name}: add [{name}]" for name in market_ids if name not in tables]
@@ -55,7 +55,7 @@ def _find_violations(tables: Mapping[str, Any]) -> Iterator[str]:
             yield f"{name} must be a table with the settings of a market, for example [paris]"
             continue
         if not re.fullmatch(MARKET, name):
-            yield f"[{name}]: the id of a market {PATTERNS[MARKET]}"
+            yield f"[{name}]: a market ID {PATTERNS[MARKET]}"
 
         try:
             _Table(**table)

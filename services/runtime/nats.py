@@ -91,7 +91,7 @@ def _read_user(credentials: Path) -> str:
     except OSError as error:
         raise SettingsError(f"nats_credentials: cannot read {credentials}: {error.strerror}") from None
     except (ValueError, LookupError, jwt.PyJWTError):
-        raise SettingsError(f"nats_credentials: {credentials} is not a credentials file of NATS") from None
+        raise SettingsError(f"nats_credentials: {credentials} is not a NATS credentials file") from None
 
 
 def _build_tls_context(settings: ClusterSettings) -> ssl.SSLContext | None:
@@ -178,8 +178,8 @@ async def connect_nats(
         # Prefer an error sent by a server, which is more informative than a closed connection.
         cause = next((failure for failure in errors if isinstance(failure, ClientError)), errors[-1])
         raise NatsError(
-            f"cannot connect to NATS at {', '.join(identity.servers)} ({_describe(cause)}): check that it runs, and "
-            "that the setting nats has the right addresses, user and password"
+            f"cannot connect to NATS at {', '.join(identity.servers)} ({_describe(cause)}): check that it is up, and "
+            "that the nats setting has the right addresses, user and password"
         ) from None
 
     callbacks.on_connected()
@@ -259,13 +259,13 @@ class _ConnectionCallbacks:
 
     async def on_disconnected(self) -> None:
         if not self._client.is_closed:
-            log.warning("The connection to NATS is lost. Connecting again")
+            log.warning("Lost the connection to NATS. Reconnecting")
 
     async def on_reconnected(self) -> None:
         self._logged = ""
         self._on_reconnect()
         server = self._client.connected_url
-        log.info("Connected to NATS again, at %s", server.netloc if server else "another server")
+        log.info("Reconnected to NATS at %s", server.netloc if server else "another server")
 
     async def on_closed(self) -> None:
         """Log an error if a server has closed the connection permanently, for example because the user was removed."""
@@ -310,7 +310,7 @@ async def nats_connection(settings: ClusterSettings, name: str, user: str) -> As
         if not refusals:
             raise
         raise NatsError(
-            f"this user of the NATS servers may not do this ({refusals[0]}): set nats to the URL of the user {user}"
+            f"this NATS user does not have permission ({refusals[0]}): set nats to the URL of the user {user}"
         ) from None
     finally:
         await close_nats(client)

@@ -109,7 +109,7 @@ class ProcessPool(Executor):
             pipe.send(call)
             outcome, trace = pipe.recv()
         except (EOFError, OSError) as error:
-            raise BrokenProcessPool("a child process has ended before its call was done") from error
+            raise BrokenProcessPool("a child process exited before finishing its call") from error
         finally:
             self._idle.put(pipe)
 

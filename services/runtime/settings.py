@@ -95,7 +95,7 @@ PATTERNS = {
     NAME: "must be 1 to 64 letters, digits, _ or -",
     PERSON: "must be up to 128 letters, digits or ._:@-",
     HTTP_URL: "must be a URL that begins with http:// or https://",
-    GEOCODER: "must be a URL after photon+, nominatim+ or pelias+, for example photon+http://localhost:2322",
+    GEOCODER: "must be a URL prefixed with photon+, nominatim+ or pelias+, for example photon+http://localhost:2322",
 }
 MAX_PORT = 65_535
 # Wildcard hosts, which make a server listen on all interfaces.
@@ -134,7 +134,7 @@ def _check_database_url(url: str) -> str:
         raise PydanticCustomError(
             "database_url",
             "must be a URL such as postgresql://user:password@host:5432/name; "
-            "write other characters than letters and digits in the password as %XX",
+            "percent-encode any special characters in the password as %XX",
         )
     return url
 
@@ -227,7 +227,7 @@ def _check_origin(origin: str) -> str:
 
     scheme, _, host = origin.partition("://")
     if host.endswith(DEFAULT_PORTS.get(scheme, "/")):
-        raise PydanticCustomError("origin", f"{origin!r} must not name the default port, because browsers leave it out")
+        raise PydanticCustomError("origin", f"{origin!r} must not include the default port, because browsers omit it")
     return origin
 
 
@@ -283,7 +283,7 @@ def _check_distinct(names: tuple[str, ...]) -> tuple[str, ...]:
     """Reject duplicate market IDs."""
     duplicates = [name for name, count in Counter(names).items() if count > 1]
     if duplicates:
-        raise PydanticCustomError("twice", f"{', '.join(duplicates)} occurs more than once: name each market once")
+        raise PydanticCustomError("twice", f"{', '.join(duplicates)} occurs more than once: list each market once")
     return names
 
 

@@ -407,7 +407,7 @@ class MarketHost:
         self.webhooks.publish(batch)
 
     def _report_stall(self) -> None:
-        log.error("market %r cannot write its log, and accepts no commands until it can", self.market_id)
+        log.error("market %r cannot write to its log; rejecting commands until it recovers", self.market_id)
         self.memory.writer.end_waits()
 
     def _open_market(self) -> None:

@@ -181,7 +181,7 @@ class Markets:
 
         for config, result in zip(self._configs, results, strict=True):
             if isinstance(result, BaseException):
-                log.error("market %r is not served, but the others are: %s", config.market_id, describe_failure(result))
+                log.error("market %r failed to load and is not served: %s", config.market_id, describe_failure(result))
             else:
                 self._serve(result)
 
@@ -292,7 +292,7 @@ class Markets:
         try:
             await supervisor.abandon()
         except Exception as error:  # the other markets must keep running
-            log.error("market %r did not stop in order: %s", supervisor.host.market_id, redacted_traceback(error))
+            log.error("market %r did not stop cleanly: %s", supervisor.host.market_id, redacted_traceback(error))
         self._forget(supervisor)
 
     def _forget(self, supervisor: MarketSupervisor) -> None:

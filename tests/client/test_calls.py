@@ -222,7 +222,7 @@ async def test_any_request_finds_its_method_and_stays_as_it_is(rider) -> None:
     assert request == job_service_pb.PlaceJobRequest(spec=ride(HERE, THERE))
     with pytest.raises(TypeError, match="use stream"):
         await rider.call(job_service_pb.WatchJobRequest(job_id=first.job_id))
-    with pytest.raises(TypeError, match="Job is not the request of a method"):
+    with pytest.raises(TypeError, match="Job is not an RPC request message"):
         await rider.call(first)
 
 

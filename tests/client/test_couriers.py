@@ -318,7 +318,7 @@ async def test_an_outbox_has_one_owner(market, wire, tmp_path: Path) -> None:
 async def test_an_outbox_belongs_to_one_courier(market, wire, tmp_path: Path) -> None:
     outbox = tmp_path / "outbox.db"
     await courier_client(market, wire, outbox=outbox).close()
-    with pytest.raises(ValueError, match="the courier 'bo'"):
+    with pytest.raises(ValueError, match="belongs to courier 'bo'"):
         AsyncCourierClient(wire.target, "cy", "token", outbox=outbox)
 
 

@@ -42,7 +42,7 @@ def test_a_full_outbox_drops_the_oldest_positions_but_no_report() -> None:
     outbox.add(positions())
     for _ in range(MAX_WAITING_MESSAGES - 1):
         outbox.add(step())
-    with pytest.raises(LimitReached, match="connect before you add others"):
+    with pytest.raises(LimitReached, match="reconnect before adding more"):
         outbox.add(step())
     outbox.remove(first := taken(outbox))
     assert (first.place, taken(outbox).place, len(outbox)) == (1, 3, MAX_WAITING_MESSAGES - 1)

@@ -195,7 +195,7 @@ def _check_string(value: Any, _field: FieldDescriptor) -> str | None:
     """Return an error message unless the value is a valid string. JSON allows lone surrogates; protobuf does not."""
     if not isinstance(value, str):
         return "must be a string"
-    return "must not hold a lone surrogate" if SURROGATE.search(value) else None
+    return "must not contain a lone surrogate" if SURROGATE.search(value) else None
 
 
 def _check_bool(value: Any, _field: FieldDescriptor) -> str | None:

@@ -40,11 +40,11 @@ _WORDS = tuple(
         (r"must be less than or equal to (.*)", r"must be at most \1"),
         (r"must be greater than or equal to (.*)", r"must be at least \1"),
         (r"must be at least 1 characters", "is required"),
-        (r"must contain at least 1 item\(s\)", "must hold at least 1 item"),
-        (r"must contain at least (.*) item\(s\)", r"must hold at least \1 items"),
-        (r"must contain no more than (.*) item\(s\)", r"must hold at most \1 items"),
+        (r"must contain at least 1 item\(s\)", "must have at least 1 item"),
+        (r"must contain at least (.*) item\(s\)", r"must have at least \1 items"),
+        (r"must contain no more than (.*) item\(s\)", r"must have at most \1 items"),
         (r"is required", "is required"),
-        (r"repeated value must contain unique items", "must not hold the same item twice"),
+        (r"repeated value must contain unique items", "must not contain duplicate items"),
     )
 )
 

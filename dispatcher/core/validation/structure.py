@@ -106,7 +106,7 @@ def _build_field_check(field: FieldDescriptor, ancestors: tuple[str, ...]) -> Ch
     """Build the check for a field, or return None if the schema's rules are sufficient."""
     check = None if is_column_field(field) else _build_value_check(field, ancestors)
     if field.message_type is not None and field.message_type.GetOptions().map_entry:
-        raise TypeError(f"{field.full_name} is a map: a request must not hold one")
+        raise TypeError(f"{field.full_name} is a map: requests must not contain maps")
 
     if field.is_repeated:
         return partial(_check_list, _get_max_items(field), check)
@@ -140,7 +140,7 @@ def _check_finite(number: float, path: str) -> list[Violation]:
 
 def _check_list(max_items: int, check: Check | None, values: Sequence[Any], path: str) -> list[Violation]:
     if len(values) > max_items:
-        return [(path, f"must hold at most {max_items} items, not {len(values)}")]
+        return [(path, f"must have at most {max_items} items, not {len(values)}")]
     if check is None:
         return []
     return [violation for index, value in enumerate(values) for violation in check(value, f"{path}[{index}]")]

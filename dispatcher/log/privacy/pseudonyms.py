@@ -39,7 +39,7 @@ class Pseudonyms:
     def __init__(self, key: bytes) -> None:
         """Raise InvalidKey if the key is too short or too long."""
         if not MIN_KEY_BYTES <= len(key) <= MAX_KEY_BYTES:
-            raise InvalidKey(f"the key must have {MIN_KEY_BYTES} to {MAX_KEY_BYTES} bytes, not {len(key)}")
+            raise InvalidKey(f"the key must be {MIN_KEY_BYTES} to {MAX_KEY_BYTES} bytes long, not {len(key)}")
         self._key = key
 
     def pseudonym(self, person_id: str) -> str:

@@ -114,4 +114,4 @@ def check_consistency(old_size: int, old_root: bytes, size: int, root: bytes, pr
     old_peaks = [digest for subtree, digest in zip(path, proof, strict=False) if subtree.start < old_size]
     gives_old_root = bool(proof) and compute_root(old_peaks[::-1]) == old_root
     if not gives_old_root or _climb(proof[0], old_size - 1, path[1:], proof[1:]) != root:
-        raise ProofError(f"the first {old_size} events are not those of the earlier checkpoint")
+        raise ProofError(f"the first {old_size} events do not match the earlier checkpoint")

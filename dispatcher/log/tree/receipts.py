@@ -50,7 +50,7 @@ def check_receipt(receipt: log_pb.Receipt) -> tuple[Checkpoint, list[ProvedLine]
     """
     checkpoint = open_checkpoint(receipt.checkpoint, receipt.verifier_key)
     if open_note(receipt.attribution, receipt.verifier_key) != build_attribution(receipt):
-        raise ProofError("the server has signed the receipt for another person or with other lines")
+        raise ProofError("the receipt was signed for a different person or different lines")
     if not receipt.worker_id.isprintable():
         raise ProofError("worker_id has control characters")
 
@@ -68,7 +68,7 @@ def _check_entry(entry: log_pb.ReceiptEntry, checkpoint: Checkpoint) -> list[Pro
         entry.leaf[start : start + HASH_BYTES] for start in range(LEAF_HEAD.size, len(entry.leaf), HASH_BYTES)
     ]
     if version != VERSION or len(entry.salt) != HASH_BYTES or commitment(entry.salt, entry.pay) not in commitments:
-        raise ProofError(f"event {sequence} does not have these lines")
+        raise ProofError(f"event {sequence} does not contain these lines")
 
     pay = json.loads(entry.pay)
     time_us = int(pay["time_us"])

@@ -100,7 +100,7 @@ def quote_change(state: MarketState, request: QuoteChangeRequest, context: Conte
         draft_outcome(job, WITHDRAWN, BY_OPERATOR, context)
     elif job.change.state == ASKED:
         until = format_time(timestamp_us(job.change.expire_time), state.time_zone)
-        text = f"the courier has until {until} to answer your last change: ask again after the answer"
+        text = f"the courier has until {until} to answer your last change: try again once they have answered"
         raise WrongState("CHANGE_OPEN", text, job_id=job.job_id)
 
     requested_change = build_requested_change(state, job, request, now_us)
@@ -156,7 +156,7 @@ def change_job(state: MarketState, request: ChangeJobRequest, context: Context) 
     position = context.live.seen(job.courier_id)
     change = _get_open_change(job, request.change_id, QUOTED, now_us)
     if change.by_operator != (context.role == Role.OPERATOR):
-        raise WrongState("CHANGE_EXPIRED", "somebody else has asked for this price: ask again", job_id=job.job_id)
+        raise WrongState("CHANGE_EXPIRED", "someone else requested this quote: get a new one", job_id=job.job_id)
 
     edit, plan = _rebuild_quoted_edit(state, job, position, now_us)
     obstacles = _find_obstacles(state, edit, plan, now_us)
@@ -167,7 +167,7 @@ def change_job(state: MarketState, request: ChangeJobRequest, context: Context) 
     if obstacles:
         raise WrongState("CHANGE_IMPOSSIBLE", f"the change is not possible: {'; '.join(obstacles)}", job_id=job.job_id)
     if _compute_fee_amount(state, edit, now_us) > change.cancellation_fee_minor_units:
-        text = "the change now takes the job from a courier, which costs a fee: ask for a new price"
+        text = "the change would now release the courier, which incurs a fee: ask for a new price"
         raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
 
     accepted = context.add().change_accepted
@@ -387,7 +387,7 @@ def _get_open_change(
     if now_us >= timestamp_us(change.expire_time):
         text = "this price has expired: ask again"
         if expected == ASKED:
-            text = "the time to answer this change is over"
+            text = "the deadline for answering this change has passed"
         raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
     return change
 

@@ -93,7 +93,7 @@ def _build_requested_job(state: MarketState, job: job_pb.Job, spec: job_pb.JobSp
         fixed_fields += ["vehicle_types", "skills"]
     for name in fixed_fields:
         if getattr(new_job, name) != getattr(job, name):
-            raise InvalidField(f"spec.{name}", "can no longer change: cancel the job, and place another", "FIXED_FIELD")
+            raise InvalidField(f"spec.{name}", "can no longer be changed: cancel and place a new job", "FIXED_FIELD")
     return new_job
 
 

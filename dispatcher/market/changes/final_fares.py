@@ -77,7 +77,7 @@ def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Conte
 def _check_request(state: MarketState, job: job_pb.Job, request: RepriceRideRequest) -> None:
     has_meter = request.HasField("meter_minor_units")
     if job.kind != types_pb.JOB_KIND_RIDE:
-        raise InvalidField("job_id", "must name a ride", "NOT_A_RIDE")
+        raise InvalidField("job_id", "must refer to a ride", "NOT_A_RIDE")
     if not (request.ends_here or has_meter):
         raise InvalidField("meter_minor_units", "is required unless ends_here is set")
     if has_meter:
@@ -89,7 +89,7 @@ def check_taximeter(state: MarketState, job: job_pb.Job) -> None:
     if job.has_agreed_fare:
         raise WrongState("NO_TAXIMETER", "this ride has an agreed price, so no taximeter applies", job_id=job.job_id)
     if not state.get_job_policy(job).payments.taximeter:
-        raise WrongState("NO_TAXIMETER", "the prices of this market are fixed, and no estimates", job_id=job.job_id)
+        raise WrongState("NO_TAXIMETER", "this market uses fixed prices, not taximeters", job_id=job.job_id)
 
 
 def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | None, now_us: int) -> job_pb.Job:
@@ -100,7 +100,7 @@ def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | No
     *behind, next_stop = get_route(job)[: count_passed_stops(job) + 1]
     left_us = max(timestamp_us(stop.end_time) for stop in behind)
     if position is None or position.time_us < left_us:
-        text = "the market has no position since your last stop: send one, or ask an operator to move the drop-off"
+        text = "no position has been reported since your last stop: send one, or ask an operator to move the drop-off"
         raise WrongState("NO_POSITION", text, job_id=job.job_id)
 
     dropoff = copy_message(job.stops[LAST])
@@ -112,7 +112,7 @@ def _end_here(state: MarketState, job: job_pb.Job, position: PositionUpdate | No
 
     # Ending the ride repeatedly would add a priced leg each time, and only the last is checked against GPS data.
     if job.HasField("end_here_minor_units"):
-        text = "this ride has ended elsewhere already: ask an operator to move the drop-off"
+        text = "this ride has already been ended at a different place: ask an operator to move the drop-off"
         raise WrongState("ENDED_ALREADY", text, job_id=job.job_id)
 
     turn = find_nearest_position(state, job.courier_id, to_point(next_stop.place.position), left_us, position)

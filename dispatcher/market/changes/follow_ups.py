@@ -316,7 +316,7 @@ def _add_attempt(
     """Return ``ahead`` with an attempt at ``stop`` and no return, which the policy adds again if goods remain."""
     if by == lifecycle.COURIER and stop.is_chosen and stop.state == job_pb.STOP_STATE_FAILED:
         # Every extra attempt and return would increase the fare and pay.
-        raise WrongState("TRIED_AGAIN", "ask an operator for a further attempt at this stop", job_id=job.job_id)
+        raise WrongState("TRIED_AGAIN", "ask an operator to allow another attempt at this stop", job_id=job.job_id)
 
     if stop.state == job_pb.STOP_STATE_FAILED:
         attempt = build_second_attempt(stop)
@@ -325,7 +325,7 @@ def _add_attempt(
         attempt = copy_message(stop)
         attempt.ClearField("after")
     else:
-        text = f"{format_stop_name(stop)} needs no other attempt: name a stop that has failed"
+        text = f"{format_stop_name(stop)} does not need another attempt: specify a stop that has failed"
         raise WrongState("NOT_FAILED", text, job_id=job.job_id)
 
     attempt = _move_to_chosen_place(state, attempt, choice)
@@ -359,7 +359,7 @@ def are_follow_ups(stops: list[job_pb.JobStop]) -> bool:
 def _replace_attempts_with_return(job: job_pb.Job, ahead: list[job_pb.JobStop]) -> job_pb.JobStop:
     """Return the job's existing return stop, or a new one to replace the second attempts in ``ahead``."""
     if not are_follow_ups(ahead):
-        text = "goods return after the last ordered stop: serve it first, or report that nobody is there"
+        text = "goods can only be returned after the last ordered stop: serve it first, or report that nobody is there"
         raise WrongState("NOT_FAILED", text, job_id=job.job_id)
     return ahead[LAST] if is_returning(job) else build_return_stop(job)
 

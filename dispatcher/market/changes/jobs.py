@@ -491,7 +491,7 @@ def bars_vehicle(state: MarketState, new_job: job_pb.Job) -> bool:
 def check_vehicle(state: MarketState, new_job: job_pb.Job, field: str) -> None:
     """Raise InvalidField for ``field`` if the assigned courier's vehicle cannot reach a new stop."""
     if bars_vehicle(state, new_job):
-        raise InvalidField(field, "lies in a zone that does not allow the vehicle of the job's courier", "ZONE")
+        raise InvalidField(field, "is in a zone that does not allow the assigned courier's vehicle", "ZONE")
     if lacks_route(state, new_job):
         raise InvalidField(field, "cannot be reached with the vehicle of the job's courier", "NO_WAY")
 

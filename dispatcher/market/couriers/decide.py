@@ -186,7 +186,7 @@ def answer_offer(state: MarketState, request: AnswerOfferRequest, context: Conte
     if offer.courier_id != request.courier_id:
         raise NotYours("NOT_YOUR_OFFER", "this offer was made to another courier", offer_id=answer.offer_id)
     if context.now_us >= timestamp_us(offer.expire_time):
-        raise WrongState("OFFER_TIMED_OUT", "the time to answer this offer is over", offer_id=answer.offer_id)
+        raise WrongState("OFFER_TIMED_OUT", "this offer has expired", offer_id=answer.offer_id)
 
     if offer.offer_id in state.offers.for_reservations:
         answer_ahead(state, offer, answer, context.now_us, context)
@@ -231,7 +231,7 @@ def build_closed_offer_error(state: MarketState, offer_id: str, courier_id: str)
     texts = {
         "ACCEPTED": "you have already accepted this offer",
         "DECLINED": "you have already declined this offer",
-        "TIMED_OUT": "the time to answer this offer is over",
+        "TIMED_OUT": "this offer has expired",
         "WITHDRAWN": "this offer was withdrawn at no cost to you: the job, your plan or your shift has changed",
         "TAKEN": "another courier accepted this job first, which has no consequences for you",
     }

@@ -81,7 +81,7 @@ def describe_lost_job(state: MarketState, lost_job: LostJob, now_us: int) -> str
         f"{silence} If it stays silent, the job ends as failed at "
         f"{format_time(lost_job.ends_us, state.time_zone)} (at fault: {format_choice(job_pb.Fault, rule.fault)}). "
         f"The client then pays {format_percent(rule.fare_basis_points)} of the fare, and the courier gets "
-        f"{format_percent(rule.pay_basis_points)} of the pay, at once as far as they have driven. "
+        f"{format_percent(rule.pay_basis_points)} of the pay, paid immediately for the distance already driven. "
         "Call the courier and the client. "
         "If the job is done, complete it for the courier."
     )

@@ -29,7 +29,7 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
     """Raise InvalidField if the job involves cash that the policy does not allow, or exceeds the cash limit."""
     max_cash = max_cash_minor_units(policy)
     if job.pays_cash and not max_cash:
-        raise InvalidField("spec.pays_cash", "is not possible: this market takes no cash", "NO_CASH")
+        raise InvalidField("spec.pays_cash", "is not allowed: this market does not accept cash", "NO_CASH")
 
     total = 0
     for rank, stop in enumerate_route(job):
@@ -37,7 +37,7 @@ def check_cash(policy: policy_pb.Policy, job: job_pb.Job) -> None:
             total += stop.collect_minor_units
         if total > max_cash:
             limit = money.format_money(max_cash, policy.currency_code)
-            text = f"is too high: a courier collects at most {limit} at all stops of a job together"
+            text = f"is too high: a courier can collect at most {limit} in total per job"
             raise InvalidField(get_spec_path(rank, "collect_minor_units"), text, "CASH_TOO_HIGH")
 
 

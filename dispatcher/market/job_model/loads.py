@@ -72,7 +72,7 @@ def check_loads(job: job_pb.Job) -> None:
 
         for name, amount, remainder in zip(LOAD_FIELDS, aboard, remaining, strict=True):
             if remainder < 0:
-                text = f"must be at most {amount}, which is in the vehicle then: raise the load of an earlier stop"
+                text = f"must be at most {amount}, the amount on board at this stop: load more at an earlier stop"
                 raise InvalidField(get_spec_path(rank, f"unloaded.{name}"), text, "NOT_ABOARD")
 
         aboard = _add(remaining, to_amounts(stop.loaded))

@@ -155,7 +155,7 @@ def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context
     """Place a quoted job at its quoted price and promised time, provided that the market can still accept it."""
     now_us = context.now_us
     if request.quote_id not in state.jobs:
-        raise NotFound("job", request.quote_id, f"no quoted job has the id {request.quote_id!r}: request a new quote")
+        raise NotFound("job", request.quote_id, f"quote {request.quote_id!r} was not found: request a new one")
 
     quoted_job = get_client_job(state, request.quote_id, request.client_id)
     next_state(lifecycle.without_offer(quoted_job), Step.PLACE)
@@ -211,7 +211,7 @@ def place_again(state: MarketState, expired_job: job_pb.Job, delay_us: int, now_
     except InvalidField as error:
         text = f"the job cannot be queued again, because {error.message}"
         if error.reason == "PAST_PROMISE":
-            text += ". Set a delay that moves the job's windows"
+            text += ". Set a delay to shift the job's time windows"
         raise WrongState(error.reason, text, job_id=job.job_id) from error
 
 

@@ -106,13 +106,13 @@ def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progre
     step = progress.step
     follows_up = progress.step in FOLLOW_UP_STEPS
     if progress.nobody_there and step != FAILED:
-        raise InvalidField(f"{field}.nobody_there", "is possible only with the step FAILED", "STOP_STEP")
+        raise InvalidField(f"{field}.nobody_there", "is only allowed with the FAILED step", "STOP_STEP")
     if progress.goods_left and (step != FAILED or progress.stop or progress.nobody_there):
-        raise InvalidField(f"{field}.goods_left", "is possible only with FAILED for the whole job", "STOP_STEP")
+        raise InvalidField(f"{field}.goods_left", "is only allowed with FAILED for the whole job", "STOP_STEP")
     if progress.goods_left and not progress.reason.strip():
         raise InvalidField(f"{field}.reason", "is required: write where the goods are", "REASON_REQUIRED")
     if progress.HasField("place") and not follows_up:
-        raise InvalidField(f"{field}.place", "is possible only with the steps TRY_AGAIN and RETURN", "STOP_STEP")
+        raise InvalidField(f"{field}.place", "is only allowed with the TRY_AGAIN and RETURN steps", "STOP_STEP")
 
     default_rank = FIRST if step in STEPS_AT_FIRST else LAST
     if not progress.stop:
@@ -529,10 +529,10 @@ def _report_stop(state: MarketState, job: job_pb.Job, report: Report, waited_unt
         raise WrongState("NOT_PICKED_UP", "report the pickup first, as PICKED_UP without a stop", job_id=job.job_id)
     if stop.stop_id != next_stop.stop_id:
         text = f"stop {next_stop.stop_id} comes before stop {stop.stop_id}"
-        advice = "report it as COMPLETED, or as FAILED if you leave it out"
+        advice = "report it as COMPLETED, or as FAILED if you are skipping it"
         raise WrongState("STOP_ORDER", f"{text}: {advice}", job_id=job.job_id)
     if report.step == FAILED and stop.purpose == HANDOVER:
-        text = "the job cannot go on without its load: call an operator, or report the whole job as FAILED"
+        text = "the job cannot continue without its load: call an operator, or report the whole job as FAILED"
         raise WrongState("HANDOVER_OPEN", text, job_id=job.job_id)
 
     reported = _draft_report(job, report, drafts)
@@ -567,7 +567,7 @@ def _check_proofs(state: MarketState, job: job_pb.Job, report: Report) -> None:
     if report.visit.rank == LAST and (report.step != FAILED or report.progress.nobody_there):
         for stop in job.stops[1:LAST]:
             if (stop.proof or stop.purpose == SECOND_ATTEMPT) and stop.state == job_pb.STOP_STATE_OPEN:
-                problem = "needs a proof" if stop.proof else "is a second attempt"
+                problem = "requires proof" if stop.proof else "is a second attempt"
                 text = f"stop {stop.stop_id} {problem}: report it as COMPLETED or FAILED before you complete the job"
                 raise WrongState("STOP_OPEN", text, job_id=job.job_id)
 

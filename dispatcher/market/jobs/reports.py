@@ -67,7 +67,7 @@ def build_stop_report(
         return report
 
     if report.step not in (COMPLETED, FAILED):
-        raise InvalidField(f"{field}.cash_minor_units", "is possible only with a step that ends a stop", "STOP_STEP")
+        raise InvalidField(f"{field}.cash_minor_units", "is only allowed with a step that ends a stop", "STOP_STEP")
     max_amount = compute_due_at(job, stop) + max_cash_minor_units(state.policy)
     if progress.cash_minor_units > max_amount:
         text = f"must be at most {money.format_money(max_amount, state.policy.currency_code)}"

@@ -100,7 +100,7 @@ def _assign_waiting_jobs(
         if tour_job.state != lifecycle.OFFERED:
             next_state(tour_job, Step.OFFER)
     if assignment.mode != AGREED and any(offer.courier_id == courier_id for offer in offers):
-        raise WrongState("ALREADY_OFFERED", "the courier already has an open offer of this job", job_id=jobs[0].job_id)
+        raise WrongState("ALREADY_OFFERED", "the courier already has an open offer for this job", job_id=jobs[0].job_id)
 
     reassignment = transparency_pb.INTERVENTION_KIND_REASSIGN_JOB
     # Pin the jobs instead if the courier is offline, or if any of them was offered before it was due.
@@ -224,7 +224,7 @@ def retry_matching(state: MarketState, request: InterveneRequest, context: Conte
 
     next_state(job, Step.OFFER)
     if duration_us(request.delay):
-        raise InvalidField("delay", "is only for a job that has expired: leave it out")
+        raise InvalidField("delay", "only applies to expired jobs: omit it")
 
     record_intervention(
         context,
@@ -266,7 +266,7 @@ def _check_releasable(job: job_pb.Job) -> None:
     except WrongState as error:
         text = (
             f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: "
-            "you can take a job from its courier only between the acceptance and the pickup. After it, hand it over"
+            "a job can only be unassigned between acceptance and pickup. After pickup, hand it over instead"
         )
         raise WrongState(error.reason, text, **error.metadata) from error
 
@@ -367,7 +367,7 @@ def evaluate_candidate(
 
 def _check_evidence(assignment: Assignment) -> None:
     if assignment.mode == AGREED and not assignment.evidence.strip():
-        text = "is required if the courier has agreed: write how you know"
+        text = "is required if the courier has agreed: describe how they confirmed it"
         raise InvalidField("assignment.evidence", text, "EVIDENCE_REQUIRED")
 
 
@@ -384,11 +384,11 @@ def _check_free(
     if any(courier_id == job.client_id for job in jobs):
         raise WrongState("BLOCKED", "the courier has ordered this job: choose another courier", courier_id=courier_id)
     if any(state.standing.blocks_between(job.client_id, courier_id) for job in jobs):
-        text = "the courier and the client are blocked from matches: call SetBlock first"
+        text = "the courier and the client are blocked from being matched: call SetBlock first"
         raise WrongState("BLOCKED", text, courier_id=courier_id)
 
     if courier.offer_id and all(courier.offer_id != job.offer_id for job in jobs) and assignment.mode != AGREED:
-        text = "the courier considers another offer: wait for the answer, or choose another courier"
+        text = "the courier is considering another offer: wait for the answer, or choose another courier"
         raise WrongState("COURIER_HAS_OFFER", text, courier_id=courier_id)
 
 

@@ -36,7 +36,7 @@ def _get_ended_job(state: MarketState, context: Context) -> tuple[job_pb.Job, Hi
     job, history = get_job_with_history(state, context)
     job_id = job.job_id
     if job.state not in lifecycle.TERMINAL:
-        raise WrongState("JOB_STATE", f"job {job_id!r} has not ended: edit it, or wait for its end", job_id=job_id)
+        raise WrongState("JOB_STATE", f"job {job_id!r} has not ended: edit it, or wait until it ends", job_id=job_id)
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(job.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job_id)
     return job, history
@@ -68,14 +68,14 @@ def correct_cash(state: MarketState, request: InterveneRequest, context: Context
     job, history = _get_ended_job(state, context)
     correction = request.correction
     if not correction.HasField("cash_minor_units"):
-        raise InvalidField("correction.cash_minor_units", "is required: enter the cash that the courier really took")
+        raise InvalidField("correction.cash_minor_units", "is required: enter the cash actually collected")
     if not job.HasField("assign_time"):
         raise WrongState("NO_COURIER", f"job {job.job_id!r} has ended without a courier", job_id=job.job_id)
 
     stop = get_stop(job, correction.stop or get_dropoff(job).stop_id, "correction.stop")
     booked = stop.cash_taken.minor_units
     if correction.cash_minor_units == booked:
-        raise InvalidField("correction.cash_minor_units", "is the amount in the books already", "NOTHING_TO_CORRECT")
+        raise InvalidField("correction.cash_minor_units", "matches the amount already recorded", "NOTHING_TO_CORRECT")
 
     # If the stop came before a handover, the previous courier collected the cash.
     reports = (event.cash_reported.report for event in history)
@@ -115,7 +115,7 @@ def correct_fare(state: MarketState, request: InterveneRequest, context: Context
         text = f"job {job.job_id!r} is not a completed ride: correct its cash, refund it, or add a charge"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     if fare == old_fare:
-        raise InvalidField("correction.fare_minor_units", "is the fare of this ride already", "NOTHING_TO_CORRECT")
+        raise InvalidField("correction.fare_minor_units", "is already the ride's fare", "NOTHING_TO_CORRECT")
 
     reprice_ended_job(state, job, fare, types_pb.REASON_CODE_CORRECTED_FARE)
     record_intervention(
@@ -177,11 +177,11 @@ def add_charge(state: MarketState, request: InterveneRequest, context: Context) 
     charge = request.correction.charge_minor_units
     pay = request.correction.pay_minor_units
     if not charge:
-        raise InvalidField("correction.charge_minor_units", "is required: enter what the client pays in addition")
+        raise InvalidField("correction.charge_minor_units", "is required: enter the additional amount to charge")
     if pay > charge:
         raise InvalidField("correction.pay_minor_units", "must not be more than the charge")
     if pay and (job.paid_by_hour or not job.HasField("assign_time")):
-        raise InvalidField("correction.pay_minor_units", "is possible only if a courier was paid by the job for it")
+        raise InvalidField("correction.pay_minor_units", "is only allowed if the courier was paid per job")
 
     postings = journal.build_charge_postings(job, charge, pay, state.policy.tax_basis_points)
     journal.add_to_totals(job.money, postings)
@@ -200,7 +200,7 @@ def take_back_delivery(state: MarketState, request: InterveneRequest, context: C
     """Reverse the postings for a delivery that never happened and place a replacement. The original is not reopened."""
     job, history = _get_ended_job(state, context)
     if job.kind != types_pb.JOB_KIND_DELIVERY or job.state != lifecycle.COMPLETED or job.HasField("replaced_by"):
-        text = f"job {job.job_id!r} is not a completed delivery, or has been taken back already"
+        text = f"job {job.job_id!r} is not a completed delivery, or has already been reversed"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
     privacy = state.policy.privacy

@@ -52,8 +52,8 @@ def cancel_job(state: MarketState, request: InterveneRequest, context: Context) 
     fault = request.fault or job_pb.FAULT_PLATFORM
     if not call_off(state, job, by=lifecycle.OPERATOR, fault=fault, at_us=context.now_us, context=context):
         text = (
-            f"the goods of job {job.job_id!r} return already, or cannot return. To end it without a return, "
-            "record the step FAILED, and write in the reason where the goods are"
+            f"the goods of job {job.job_id!r} are already being returned, or cannot be. To end it without a return, "
+            "record the step FAILED, and state in the reason where the goods are"
         )
         raise WrongState("GOODS_ABOARD", text, job_id=job.job_id)
     return job.job_id
@@ -106,7 +106,7 @@ def send_notice(state: MarketState, request: InterveneRequest, context: Context)
     if courier_id not in state.people.admissions:
         state.courier(courier_id)  # raises NotFound
     if not request.notice.strip():
-        raise WrongState("EMPTY_NOTICE", "write a text for the courier")
+        raise WrongState("EMPTY_NOTICE", "the notice is empty: enter a message for the courier")
 
     record_intervention(
         context, transparency_pb.INTERVENTION_KIND_SEND_NOTICE, request, courier_id=courier_id, notice=request.notice
@@ -127,7 +127,7 @@ def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) 
     if adjustment.corrected_decision_id:
         _check_correction(state, adjustment, courier.courier_id, context.now_us)
     elif adjustment.minor_units <= 0:
-        text = "is required for an amount below 0: you can only take back an earlier adjustment"
+        text = "is required for an amount below 0: you can only reverse an earlier adjustment"
         raise InvalidField("adjustment.corrected_decision_id", text, "NOTHING_TO_CORRECT")
 
     is_correction = bool(adjustment.corrected_decision_id)
@@ -149,7 +149,7 @@ def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) 
 
 def _check_job(job: job_pb.Job, courier_id: str) -> None:
     if job.courier_id != courier_id or job.state == lifecycle.OFFERED:
-        text = f"job {job.job_id!r} belongs to another courier or to none: leave it out, and name it in the reason"
+        text = f"job {job.job_id!r} is not assigned to this courier: omit it, and mention it in the reason"
         raise WrongState("NOT_THEIR_JOB", text, job_id=job.job_id, courier_id=courier_id)
 
 
@@ -158,12 +158,12 @@ def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id:
     decision_id = adjustment.corrected_decision_id
     original = state.payments.adjustments.get(decision_id)
     if original is None or original.courier_id != courier_id or timestamp_us(original.time) < now_us - CORRECTABLE_US:
-        text = f"this courier has no adjustment {decision_id!r} of the last 30 days"
+        text = f"this courier has no adjustment {decision_id!r} in the last 30 days"
         raise NotFound("adjustment", decision_id, text)
 
     if original.left_minor_units + adjustment.minor_units < 0:
         remainder = money.format_money(original.left_minor_units, state.policy.currency_code)
-        text = f"takes back too much: {remainder} of the adjustment is left"
+        text = f"reverses too much: only {remainder} of the adjustment is left"
         raise InvalidField("adjustment.minor_units", text, "CORRECTION_TOO_HIGH")
 
 
@@ -172,17 +172,17 @@ def refund(state: MarketState, request: InterveneRequest, context: Context) -> s
     """Refund all or part of what a client paid for a finished job. The courier's pay does not change."""
     job = get_job_or_past(state, context.item_id, context.past)
     if job.state not in lifecycle.TERMINAL:
-        text = f"job {job.job_id!r} has not ended: cancel it first, or wait for its end"
+        text = f"job {job.job_id!r} has not ended: cancel it first, or wait until it ends"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
     currency = state.policy.currency_code
     max_amount = journal.compute_refundable(job)
     if not max_amount:
-        raise WrongState("NOTHING_TO_REFUND", "the client has paid nothing that is not refunded yet", job_id=job.job_id)
+        raise WrongState("NOTHING_TO_REFUND", "there is nothing left to refund for this job", job_id=job.job_id)
 
     amount = request.refund_minor_units or max_amount
     if amount > max_amount:
-        text = f"must be at most {money.format_money(max_amount, currency)}: the client has paid no more"
+        text = f"must be at most {money.format_money(max_amount, currency)}: that is all that is left to refund"
         raise InvalidField("refund_minor_units", text, "REFUND_TOO_HIGH")
 
     record_intervention(
@@ -209,7 +209,7 @@ def refund(state: MarketState, request: InterveneRequest, context: Context) -> s
 def set_client_limits(state: MarketState, request: SetClientLimitsRequest, context: Context) -> str:
     """Set a client's limits, even before their first job. Omitted limits are kept unless ``reset_limits`` is set."""
     if not request.reset_limits and not request.limits.ListFields():
-        raise InvalidField("limits", "must hold at least one limit, unless reset_limits is true")
+        raise InvalidField("limits", "must contain at least one limit, unless reset_limits is true")
 
     limits = policy_pb.ClientLimits()
     holder = find_limits_holder(state, request.client_id)

@@ -82,7 +82,7 @@ def hand_over_job(state: MarketState, request: InterveneRequest, context: Contex
     if job.state != lifecycle.PICKED_UP:
         text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: you can hand a job over only after its pickup"
         if job.state in lifecycle.HELD:
-            text += ". Before it, reassign the job"
+            text += ". Until then, reassign the job"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
     _check_agreement(job.courier_id, require_details(request, "assignment"))
 
@@ -300,7 +300,7 @@ def _find_courier_place(
 ) -> types_pb.Place:
     """Return the courier's location. Raise InvalidField if it could reveal their home to the client."""
     if job.kept.keeper:
-        text = "is required, because the courier is offline: name where the next courier gets the goods"
+        text = "is required, because the courier is offline: specify where the next courier collects the goods"
         raise InvalidField("handover_place", text, "PLACE_REQUIRED")
 
     here = find_courier_position(state, job, position)
@@ -309,7 +309,7 @@ def _find_courier_place(
             return stop.place
 
     if is_near_home(state, job.courier_id, here):
-        text = "is required, because the client sees it and the courier may be at home: name a meeting place"
+        text = "is required, because the client sees it and the courier may be at home: specify a meeting place"
         raise InvalidField("handover_place", text, "PLACE_REQUIRED")
     return types_pb.Place(position=types_pb.Position(latitude=here[0], longitude=here[1]))
 

@@ -103,7 +103,7 @@ def _get_waiting_reports(
     job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
     late_work = find_courier_part(state, job, request.completion.courier_id or find_first_reporter(state, job.job_id))
     if late_work is None or not late_work.waiting:
-        raise WrongState("NO_REPORT", f"no report about job {job.job_id!r} waits for a decision", job_id=job.job_id)
+        raise WrongState("NO_REPORT", f"no report for job {job.job_id!r} is awaiting a decision", job_id=job.job_id)
 
     # Attribute a delivery to the latest attempt at its stop, or its cash would be counted once per attempt.
     for report in late_work.waiting:
@@ -123,7 +123,7 @@ def _end_if_delivered(
     if PSEUDONYM.fullmatch(job.client_id) or PSEUDONYM.fullmatch(late_work.courier_id):
         raise WrongState("PERSON_ERASED", "the client or the courier of this job has been erased", job_id=job.job_id)
     if job.outcome == job_pb.JOB_OUTCOME_TAKEN_BACK:
-        text = f"job {job.job_id!r} has been taken back: refuse the report, and correct the cash or adjust the pay"
+        text = f"job {job.job_id!r} has been reversed: reject the report, and correct the cash or adjust the pay"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
     reported_steps = [(report.stop, report.step) for report in late_work.waiting]

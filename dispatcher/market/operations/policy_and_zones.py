@@ -84,7 +84,7 @@ def _check_nothing_undone(state: MarketState, request: SetPolicyRequest) -> None
     if rows := find_undone_changes(request.based_on, request.policy, latest):
         changes = ", ".join(f"{parameter} to {value or 'nothing'}" for parameter, value, _, _ in rows)
         raise WrongState(
-            "POLICY_CHANGED", f"somebody has changed {changes} meanwhile: load the policy, and edit it again"
+            "POLICY_CHANGED", f"someone else has since changed {changes}: reload the policy and edit it again"
         )
 
 
@@ -123,7 +123,7 @@ def enforce(state: MarketState, new_policy: policy_pb.Policy, operator_id: str, 
 def set_zones(state: MarketState, request: SetZonesRequest, context: Context) -> str:
     """Replace all zones. Raise WrongState if the caller's edit is based on an outdated version."""
     if request.based_on not in (0, state.zones_sequence):
-        text = "other zones are in force by now: load them, and make your changes again"
+        text = "the zones have changed since you loaded them: reload them and make your changes again"
         raise WrongState("ZONES_CHANGED", text, version=str(state.zones_sequence))
 
     try:

@@ -201,7 +201,7 @@ def _check_not_reported(job: job_pb.Job, work: InterruptedJob, stop_id: int) -> 
     late_steps = [(report.stop, report.step) for report in (*work.recorded, *work.waiting) if report.courier_id]
     is_reported = (is_own_end and job.courier_id == work.courier_id) or (stop_id, COMPLETED) in late_steps
     if is_reported and job.state in lifecycle.TERMINAL:
-        text = "the courier has reported another amount of cash: accept any waiting report, and then correct the cash"
+        text = "the courier has reported a different cash amount: accept any pending report, then correct the cash"
         raise WrongState("COURIER_REPORTED", text, job_id=job.job_id)
 
 
@@ -210,7 +210,7 @@ def _check_meter(state: MarketState, job: job_pb.Job, completion: Completion, wo
     field = "completion.meter_minor_units"
     ends_job = completion.step in (0, COMPLETED) and completion.stop in (0, job.stops[LAST].stop_id)
     if job.kind != types_pb.JOB_KIND_RIDE or not ends_job:
-        raise InvalidField(field, "is possible only with the step that completes a ride", "STOP_STEP")
+        raise InvalidField(field, "is only allowed with the step that completes a ride", "STOP_STEP")
     check_taximeter(state, job)
 
     known_meter = None if work is None else find_meter(work)
@@ -228,13 +228,13 @@ def _check_meter(state: MarketState, job: job_pb.Job, completion: Completion, wo
 def _check_held(job: job_pb.Job, courier_id: str) -> None:
     """Raise a DispatchError unless the job is in progress and assigned to ``courier_id``, if one is given."""
     if courier_id not in ("", job.courier_id):
-        raise InvalidField("completion.courier_id", "has not held this job, or this step of theirs is recorded already")
+        raise InvalidField("completion.courier_id", "never had this job, or this step is already recorded for them")
     if job.state in lifecycle.HELD:
         return
 
     text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}"
     if job.state in lifecycle.UNASSIGNED:
-        text += " and has no courier: assign it first, or name its earlier courier in completion.courier_id"
+        text += " and has no courier: assign it first, or specify its previous courier in completion.courier_id"
     elif job.state == lifecycle.EXPIRED:
         text += ": retry its matching first"
     raise WrongState("JOB_STATE", text, job_id=job.job_id, state=lifecycle.state_name(job.state))

@@ -113,8 +113,8 @@ def settle_month(state: MarketState, request: commands.SettleMonth, context: Con
         if not is_same_amount or open_period.last_sequence != seen_period.last_sequence:
             open_amount = money.format_money(open_period.minor_units, currency)
             text = (
-                f"nothing was settled, because the month of {seen_period.person_id!r} has changed since you read it: "
-                f"{open_amount} is open now. Read the month again, and settle it then"
+                f"nothing was settled, because the balance of {seen_period.person_id!r} has changed since you read it: "
+                f"{open_amount} is now open. Reload the month and try again"
             )
             raise WrongState("MONTH_CHANGED", text, person_id=seen_period.person_id)
 
@@ -175,7 +175,7 @@ def _record_entry(
         if not getattr(entry, field):
             raise InvalidField(field, f"is required. {_format_open_accounts(balances, currency)}")
     if line == accounts.SETTLEMENT and not entry.reference.strip():
-        raise InvalidField("reference", "is required: name the payment, invoice or receipt", "REFERENCE_REQUIRED")
+        raise InvalidField("reference", "is required: specify the payment, invoice or receipt", "REFERENCE_REQUIRED")
 
     sign = 1 if entry.direction == accounts.PERSON_PAYS else -1
     max_amount = -sign * balances[entry.account]
@@ -229,9 +229,9 @@ def _check_amount(
             field = "net"
         else:
             field = "direction"
-        raise InvalidField(field, f"fits no open amount. {_format_open_accounts(balances, currency)}", "NOTHING_OPEN")
+        raise InvalidField(field, f"matches no balance. {_format_open_accounts(balances, currency)}", "NOTHING_OPEN")
     if entry.minor_units > max_amount:
-        text = f"must be at most {money.format_money(max_amount, currency)}: no more is open"
+        text = f"must be at most {money.format_money(max_amount, currency)}, the open balance"
         raise InvalidField(amount_field, text, "SETTLEMENT_TOO_HIGH")
 
 
@@ -253,7 +253,7 @@ def reverse_entry(state: MarketState, request: commands.ReverseEntry, context: C
     call = request.asked
     entry = request.entry
     if entry is None:
-        text = f"entry {call.sequence} is reversed already, or is no payment, write-off or netting of this person"
+        text = f"entry {call.sequence} is already reversed, or is not a payment, write-off or netting for this person"
         raise WrongState("NOT_REVERSIBLE", text, person_id=call.person_id)
 
     intervention = entry.operator_acted.intervention

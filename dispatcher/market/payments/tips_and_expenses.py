@@ -39,15 +39,15 @@ def add_tip(state: MarketState, request: AddTipRequest, context: Context) -> str
 
     policy = state.policy.jobs
     if not policy.HasField("tip_window"):
-        raise WrongState("NO_TIPS", "this market has no tips", job_id=job.job_id)
+        raise WrongState("NO_TIPS", "tipping is disabled in this market", job_id=job.job_id)
     if context.now_us > known_end_us(job) + duration_us(policy.tip_window):
-        raise WrongState("TIP_WINDOW_CLOSED", "the time to tip this job is over", job_id=job.job_id)
+        raise WrongState("TIP_WINDOW_CLOSED", "it is too late to tip for this job", job_id=job.job_id)
 
     if job.money.tips >= MAX_TIPS:
         raise WrongState("TIPS_FULL", f"a job can have at most {MAX_TIPS} tips", job_id=job.job_id)
     if job.money.tip_minor_units + request.minor_units > MAX_JOB_AMOUNT:
         limit = money.format_money(MAX_JOB_AMOUNT, state.policy.currency_code)
-        raise InvalidField("minor_units", f"is too high: the tips of a job must not exceed {limit}", "TIP_TOO_HIGH")
+        raise InvalidField("minor_units", f"is too high: total tips for a job must not exceed {limit}", "TIP_TOO_HIGH")
 
     _draft_tip(job, request.minor_units, context)
     return job.job_id
@@ -133,7 +133,7 @@ def _check_expense_limits(
     name = format_choice(job_pb.ExpenseKind, expense.kind)
     limits = {row.kind: row.most_minor_units for row in state.get_job_policy(job).expenses}
     if expense.kind not in limits:
-        raise WrongState("EXPENSE_KIND", f"the policy of this job has no refund for: {name}", job_id=job.job_id)
+        raise WrongState("EXPENSE_KIND", f"this job's policy does not reimburse {name} expenses", job_id=job.job_id)
     if len(others) >= MAX_EXPENSES:
         raise WrongState("EXPENSES_FULL", f"a job can have at most {MAX_EXPENSES} expenses", job_id=job.job_id)
 

@@ -174,5 +174,5 @@ def _check_times(state: MarketState, shift: Shift, request: commands.CorrectShif
         since_us = timestamp_us(other.start_time)
         until_us = timestamp_us(other.end_time)
         if other.shift_id != request.asked.shift_id and max(start_us, since_us) < min(end_us, until_us):
-            text = f"overlaps the shift that begins at {format_moment(since_us, state.time_zone)}"
+            text = f"overlaps the shift that starts at {format_moment(since_us, state.time_zone)}"
             raise InvalidField("end_time" if start_us < since_us else "start_time", text, "SHIFTS_OVERLAP")

@@ -51,7 +51,7 @@ def suspend_admission(state: MarketState, request: SuspendAdmissionRequest, cont
     The account can only be restricted by the review's decision.
     """
     if request.courier_id not in state.people.admissions:
-        text = f"courier {request.courier_id!r} has no admission: to ask about the account, call OpenReview"
+        text = f"courier {request.courier_id!r} has not been admitted: to review the account, call OpenReview"
         raise NotFound("admission", request.courier_id, text)
 
     changes_standing = not state.standing.account(request.courier_id).is_restricted

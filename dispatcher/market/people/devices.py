@@ -126,7 +126,7 @@ def invite(state: MarketState, request: commands.InvitePerson, context: Context)
 
 def build_invitation_ended_error() -> WrongState:
     """Return the error for a retried request whose invitation is no longer open."""
-    text = "the invitation of this request_id was used, has expired or was ended: for a new one, send a new request_id"
+    text = "the invitation for this request_id has been used, has expired or was revoked: send a new request_id"
     return WrongState("INVITATION_ENDED", text)
 
 

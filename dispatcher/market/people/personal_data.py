@@ -83,7 +83,7 @@ def check_erasable(state: MarketState, person_id: str) -> None:
     if state.is_online(person_id):
         raise WrongState("ONLINE", "go offline first: the data is in use while you are online", person_id=person_id)
     if person_id in state.couriers and (job_ids := state.couriers[person_id].job_ids):
-        raise WrongState("LIVE_JOB", f"you keep the goods of job {job_ids[0]!r}: hand them in first", job_id=job_ids[0])
+        raise WrongState("LIVE_JOB", f"you still have goods for job {job_ids[0]!r}: hand them in", job_id=job_ids[0])
 
     # Ignore jobs where the person is the vendor. Clients choose the vendor, so they could block anyone's erasure.
     for job in state.jobs.values():
@@ -93,7 +93,7 @@ def check_erasable(state: MarketState, person_id: str) -> None:
 
     for series in state.series.list_for_client(person_id):
         if not series.HasField("end_time"):
-            text = f"series {series.series_id!r} would go on placing jobs: end it first"
+            text = f"series {series.series_id!r} is still placing jobs: end it first"
             raise WrongState("ACTIVE_SERIES", text, series_id=series.series_id)
 
     reserved_id = next(iter(state.reserved.get(person_id, ())), None)
@@ -131,12 +131,12 @@ def check_not_reviewed(state: MarketState, person_id: str) -> None:
     pseudonym, because a flag without held pay has no consequences and must not delay an erasure.
     """
     if person_id in state.standing.findings and Level(state.standing.findings[person_id].after) is Level.UNDER_REVIEW:
-        raise WrongState("OPEN_REVIEW", "a review of this account is about to open: wait for its answer")
+        raise WrongState("OPEN_REVIEW", "a review of this account is about to open: wait for the outcome")
 
     for review in state.reviews.open.values():
         if review.subject_id == person_id and (review.kind != transparency_pb.REVIEW_KIND_PROGRESS or review.held_pay):
-            text = "a review of this account is open: wait for its answer"
+            text = "a review of this account is open: wait for the outcome"
             raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)
         if person_id in review.decided_by_ids or any(opinion.reviewer_id == person_id for opinion in review.opinions):
-            text = f"review {review.review_id!r} of your decision is open: wait for its answer"
+            text = f"review {review.review_id!r} of your decision is open: wait for the outcome"
             raise WrongState("OPEN_REVIEW", text, review_id=review.review_id)

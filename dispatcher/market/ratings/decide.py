@@ -63,7 +63,7 @@ def rate(state: MarketState, request: RateJobRequest, context: Context) -> str:
     # If a hidden rating was released on its own, the window has closed, and a policy change must not reopen it.
     has_closed = list(released.values()) == [True]
     if has_closed or now_us >= state.rating_window_end_us(known_end_us(job)):
-        raise WrongState("RATING_WINDOW_CLOSED", "the time to rate this job is over", job_id=job.job_id)
+        raise WrongState("RATING_WINDOW_CLOSED", "it is too late to rate this job", job_id=job.job_id)
     if rating.rater in released or (hidden is not None and hidden.rating.rater == rating.rater):
         raise WrongState("ALREADY_RATED", "you have already rated this job", job_id=job.job_id)
 

@@ -95,13 +95,13 @@ def confirm(state: MarketState, request: ConfirmReservationRequest, context: Con
         raise WrongState("ALREADY_CONFIRMED", "you have already confirmed this job", job_id=job.job_id)
     if reservation.state == AGREED:
         ask_time = format_moment(timestamp_us(reservation.next_time), state.time_zone)
-        text = f"it is too early: the market asks you to confirm at {ask_time}"
+        text = f"it is too early: you will be asked to confirm at {ask_time}"
         raise WrongState("TOO_EARLY", text, job_id=job.job_id)
     if context.now_us >= timestamp_us(reservation.confirm_by_time):
-        raise WrongState("CONFIRMATION_TIMED_OUT", "the time to confirm this job is over", job_id=job.job_id)
+        raise WrongState("CONFIRMATION_TIMED_OUT", "it is too late to confirm this job", job_id=job.job_id)
 
     if not state.is_online(request.courier_id) or state.couriers[request.courier_id].closing:
-        text = "go online before you confirm: the job begins soon"
+        text = "go online before you confirm: the job starts soon"
         raise WrongState("COURIER_OFFLINE", text, courier_id=request.courier_id)
 
     courier = state.couriers[request.courier_id]

@@ -39,7 +39,7 @@ def contest(state: MarketState, request: commands.ContestDecision, context: Cont
 
     request = replace(request, person_id=decision.person_id)
     if decision.kind == transparency_pb.DECISION_KIND_CONTEST:
-        raise WrongState("ANSWERED", "this decision is a human's answer to a contest, and is final")
+        raise WrongState("ANSWERED", "this decision is the outcome of a contest and is final")
     if not decision.HasField("contest_by_time") or context.now_us > timestamp_us(decision.contest_by_time):
         raise WrongState("CONTEST_CLOSED", "the period for contesting this decision is over", decision_id=decision_id)
 
@@ -82,7 +82,7 @@ def _check_contests(state: MarketState, person_id: str) -> None:
     """Raise WrongState if a person has too many open contests."""
     own_reviews = (review for review in state.reviews.open.values() if review.subject_id == person_id)
     if sum(review.kind == transparency_pb.REVIEW_KIND_CONTEST for review in own_reviews) >= MAX_OPEN_CONTESTS:
-        text = f"{MAX_OPEN_CONTESTS} of your contests wait for an answer: contest this decision after the next answer"
+        text = f"{MAX_OPEN_CONTESTS} of your contests are still open: try again once one has been decided"
         raise WrongState("TOO_MANY_CONTESTS", text, person_id=person_id)
 
 
@@ -96,7 +96,7 @@ def _find_open_flag_review(state: MarketState, request: commands.ContestDecision
 def _add_statement(review: transparency_pb.Review, request: commands.ContestDecision, drafts: Drafts) -> str:
     """Add the person's statement to an open review. Raise InvalidField if the review would become too long."""
     if not fits_statement(review, request.statement):
-        text = f"is too long: the statements of a review must not exceed {MAX_STATEMENT_CHARS} characters together"
+        text = f"is too long: a review's statements must not exceed {MAX_STATEMENT_CHARS} characters in total"
         raise InvalidField("statement", text, "STATEMENTS_TOO_LONG")
 
     body = events_pb.ReviewStatementAdded(

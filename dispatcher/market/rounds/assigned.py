@@ -32,7 +32,7 @@ def mark_if_assigned(offer: offer_pb.Offer, state: MarketState) -> None:
 def check_reason(courier_wage: int, field: str, reason: str) -> None:
     """Raise InvalidField if an hourly courier hands back a job without giving a reason."""
     if courier_wage and not reason.strip():
-        raise InvalidField(field, "is required to hand back a job: write why you cannot do it")
+        raise InvalidField(field, "is required to hand back a job: explain why you cannot do it")
 
 
 def to_proposal(offer: offer_pb.Offer, state: MarketState) -> events_pb.Proposal:

@@ -44,8 +44,8 @@ def create(state: MarketState, request: CreateSeriesRequest, context: Context) -
     limit = get_client_limits(state, request.client_id).series
     if active_count >= limit:
         text = (
-            f"you have {active_count} series, and at most {limit} are possible: end one of them first, "
-            f"or ask an operator to raise the limit series of {request.client_id} at the desk"
+            f"you have {active_count} series, and the limit is {limit}: end one of them first, "
+            f"or ask an operator to raise the series limit for {request.client_id} at the desk"
         )
         raise WrongState("TOO_MANY_SERIES", text, client_id=request.client_id)
 

@@ -76,7 +76,7 @@ def _parse_rule(text: str, first_pickup: datetime) -> dict[str, str]:
         if not local.startswith(start) and start != utc:
             _refuse(f"DTSTART must be the first pickup, {local[:-1]}: change the time in spec, or leave DTSTART out")
     if "EXDATE" in text:
-        _refuse("has an EXDATE: put its dates into recurrence.skipped_dates")
+        _refuse("EXDATE is not supported: move its dates to recurrence.skipped_dates")
 
     rule_text = _START.sub("", text).strip().removeprefix("RRULE:")
     parts: dict[str, str] = {}
@@ -86,9 +86,9 @@ def _parse_rule(text: str, first_pickup: datetime) -> dict[str, str]:
 
         name, _, value = part.partition("=")
         if name not in _PARTS:
-            _refuse(f"has the part {name[:20]!r}, but series know only {', '.join(_PARTS)}")
+            _refuse(f"has an unknown part {name[:20]!r}: the supported parts are {', '.join(_PARTS)}")
         if name in parts:
-            _refuse(f"has two parts {name}")
+            _refuse(f"specifies {name} more than once")
 
         pattern, example = _PARTS[name]
         if not re.fullmatch(pattern, value):
@@ -96,7 +96,7 @@ def _parse_rule(text: str, first_pickup: datetime) -> dict[str, str]:
         parts[name] = value
 
     if "FREQ" not in parts:
-        _refuse("needs a part FREQ, such as FREQ=WEEKLY")
+        _refuse("must specify FREQ, such as FREQ=WEEKLY")
     _check_together(parts)
     return parts
 
@@ -120,7 +120,7 @@ def _check_together(parts: dict[str, str]) -> None:
 
     times = prod(map(len, _parse_clock_values(parts, time())))
     if times > MAX_TIMES_A_DAY:
-        _refuse(f"has {times} times a day, and at most {MAX_TIMES_A_DAY} are possible")
+        _refuse(f"repeats {times} times a day, but the limit is {MAX_TIMES_A_DAY}")
 
 
 def _parse_numbers(parts: dict[str, str], name: str) -> list[int]:

@@ -39,7 +39,7 @@ def require_details(request: InterveneRequest, field: Literal["adjustment", "ass
 def check_reason(request: OperatorRequest) -> None:
     """Raise InvalidField if the reason is blank."""
     if not request.reason.strip():
-        raise InvalidField("reason", "is required: write why you intervene", "REASON_REQUIRED")
+        raise InvalidField("reason", "is required: explain why you are intervening", "REASON_REQUIRED")
 
 
 def record_intervention(

@@ -68,7 +68,7 @@ def get_held_job(state: MarketState, job_id: str, courier_id: str) -> job_pb.Job
     """Return a job that the courier has accepted and not finished. Raise NotFound, NotYours or WrongState."""
     interrupted_job = state.incidents.interrupted.get((job_id, courier_id))
     if interrupted_job is not None and not interrupted_job.needs_operator:
-        text = f"job {job_id!r} left you while your phone was silent: if you have worked on it, report PICKED_UP"
+        text = f"job {job_id!r} was unassigned while your phone was silent: if you worked on it, report PICKED_UP"
         raise NotYours("NOT_YOUR_JOB", text, job_id=job_id)
 
     job = state.job(job_id)
@@ -115,7 +115,7 @@ def check_stop_count(job: job_pb.Job) -> None:
     """Raise WrongState if users have added too many stops to a job. The market itself may exceed the limits."""
     if len(get_route(job)) > MAX_ROUTE_STOPS or len(job.stops) > MAX_TOTAL_STOPS:
         text = (
-            f"a job can have {MAX_ROUTE_STOPS} stops, and {MAX_TOTAL_STOPS} with the removed ones: "
+            f"a job can have at most {MAX_ROUTE_STOPS} stops, or {MAX_TOTAL_STOPS} including removed ones: "
             f"end it, and place another"
         )
         raise WrongState("TOO_MANY_STOPS", text, job_id=job.job_id)
@@ -221,7 +221,7 @@ def translate_quote_errors(**metadata: str) -> Iterator[None]:
     try:
         yield
     except InvalidField as error:
-        raise WrongState(error.reason, f"the quote no longer holds, because {error.message}", **metadata) from error
+        raise WrongState(error.reason, f"the quote is no longer valid: {error.message}", **metadata) from error
 
 
 @contextmanager
@@ -358,5 +358,5 @@ def _check_content(job: job_pb.Job) -> None:
     details = [stop.details for stop in get_route(job) if stop.purpose not in (SECOND_ATTEMPT, RETURN)]
     size = sum([part.ByteSize() for part in details + job.items[:]])
     if size > MAX_CONTENT_BYTES:
-        text = f"has {size:,} bytes, and at most {MAX_CONTENT_BYTES:,} are possible: shorten the texts or the list"
+        text = f"is {size:,} bytes, but the limit is {MAX_CONTENT_BYTES:,}: shorten the text or the item list"
         raise InvalidField("spec.content", text, "CONTENT_TOO_LONG")

@@ -41,7 +41,7 @@ def decides(*kinds: Kind) -> Callable[[Rule], Rule]:
     """Return a decorator that registers a rule for the given request classes or intervention kinds."""
 
     def register(rule: Rule) -> Rule:
-        assert RULES.keys().isdisjoint(kinds), f"another rule decides what {rule.__name__} does"
+        assert RULES.keys().isdisjoint(kinds), f"{rule.__name__} conflicts with an already registered rule"
         RULES.update(dict.fromkeys(kinds, rule))
         return rule
 

@@ -39,8 +39,8 @@ def check_advice_ticks(state: MarketState, policy: policy_pb.Policy) -> None:
     """Raise PluginError if an advice plugin is configured but would never run because surge is disabled."""
     if state.plugins.advice is not None and not policy.HasField("surge"):
         raise PluginError(
-            f"the advice plug-in {state.plugins.advice.name} runs at each surge tick, but the policy {policy.name!r} "
-            "has no table surge: add it, with cap_percent = 100 if prices must not rise. Benchmark instances always "
+            f"the advice plugin {state.plugins.advice.name} runs at each surge tick, but the policy {policy.name!r} "
+            "has no [surge] table: add one, with cap_percent = 100 if prices must not rise. Benchmark instances always "
             "run without that table"
         )
 

@@ -153,7 +153,7 @@ def validate_advice(problem: AdviceProblem, result: object) -> list[tuple[int, P
         ValueError: A courier is unknown or appears twice, or a destination is invalid or too far away.
     """
     if not isinstance(result, Iterable):
-        raise TypeError(f"return a list of pairs (courier, place), not {result!r}")
+        raise TypeError(f"expected a list of (courier, place) pairs, got {result!r}")
 
     places: dict[int, Point] = {}
     for pair in result:
@@ -164,11 +164,11 @@ def validate_advice(problem: AdviceProblem, result: object) -> list[tuple[int, P
             raise TypeError(f"{pair!r} is not of the form (courier, (latitude, longitude))") from None
 
         if isinstance(row, bool) or not isinstance(row, Integral) or not 0 <= int(row) < len(problem.courier_ids):
-            raise ValueError(f"{row!r} is no courier: use a row from 0 to {len(problem.courier_ids) - 1}")
+            raise ValueError(f"{row!r} is not a valid courier: use a row from 0 to {len(problem.courier_ids) - 1}")
         if int(row) in places:
-            raise ValueError(f"courier {row} gets advice twice")
+            raise ValueError(f"courier {row} was given advice more than once")
         if not (abs(place[0]) <= 90 and abs(place[1]) <= 180):
-            raise ValueError(f"the place {place} of courier {row} is no latitude and longitude")
+            raise ValueError(f"the destination {place} for courier {row} is not a valid latitude and longitude")
         places[int(row)] = place
 
     if not places:

@@ -269,7 +269,7 @@ def check_roads(policy: policy_pb.Policy, roads: Roads) -> None:
         name = shorten_for_error(required_name or "city")
         raise PolicyError(
             f"travel.roads.network: no road network {name!r} is loaded here (loaded: {loaded_name or 'none'})."
-            f" Prepare it with `gig travel roads EXTRACT --out {name}`, and give the server --roads {name}"
+            f" Prepare it with `gig travel roads EXTRACT --out {name}`, and start the server with --roads {name}"
         )
 
 

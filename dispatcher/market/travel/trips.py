@@ -113,7 +113,7 @@ def fill_due_pickup(state: MarketState, job: job_pb.Job, booked: BookedTime, now
 
     max_pickup_us = now_us + state.job_rules.schedule_horizon_us
     if pickup_us > max_pickup_us:
-        text = f"is too far ahead: the pickup must be at most {format_moment(max_pickup_us, state.time_zone)}"
+        text = f"is too far ahead: the pickup must be no later than {format_moment(max_pickup_us, state.time_zone)}"
         raise InvalidField(get_spec_path(booked.rank, booked.bound), text, "BEYOND_HORIZON")
 
     job.due_pickup_time.seconds = -(-pickup_us // SECOND)  # round up to avoid a leftover wait
@@ -193,7 +193,7 @@ def check_length(state: MarketState, job: job_pb.Job, trip: Trip) -> None:
             text = "is empty: set its latitude and longitude"
             raise InvalidField(get_spec_path(visit.rank, "place.position"), text, "TRIP_TOO_LONG")
 
-    limit = f"This market serves trips of at most {format_exact_duration(max_s)} (jobs.longest_trip of its policy)"
+    limit = f"This market serves trips of at most {format_exact_duration(max_s)} (jobs.longest_trip in its policy)"
     longest_visit = max(trip.visits, key=lambda visit: visit.service_us or 0)
     if longest_visit.service_us and sum(leg.seconds for leg in get_priced_legs(job)) <= max_s:
         text = f"is too long: with all stops, the trip takes {seconds / 3600:.1f} h. {limit}"

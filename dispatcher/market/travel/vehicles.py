@@ -48,14 +48,14 @@ def check_can_be_carried(state: MarketState, job: job_pb.Job, before: job_pb.Job
 
     vehicles = filter_by_capacity([*policy.capacities, *_iter_own_vehicles(state)], type_mask, NO_LOAD)
     if not vehicles:
-        raise InvalidField("spec.vehicle_types", "names no vehicle of this market: allow another one", "NO_VEHICLE")
+        raise InvalidField("spec.vehicle_types", "matches no vehicle in this market: allow another type", "NO_VEHICLE")
 
     # Find the load field to report. Each step keeps only the vehicles that can carry the amounts checked so far.
     for name, amount in zip(LOAD_FIELDS, load, strict=True):
         max_amount = max(getattr(vehicle.capacity, name) for vehicle in vehicles)
         if amount > max_amount:
             limit = f"{max_amount / 1000:g} kg" if name == "weight_grams" else max_amount
-            text = f"must be at most {limit}, because no vehicle for this order carries more: split the order"
+            text = f"must be at most {limit}, because no eligible vehicle can carry more: split the order"
             raise InvalidField(f"spec.load.{name}", text, "LOAD_TOO_LARGE")
         vehicles = [vehicle for vehicle in vehicles if amount <= getattr(vehicle.capacity, name)]
 

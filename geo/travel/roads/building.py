@@ -259,7 +259,7 @@ def _label_components(routes: Routes) -> Ints:
     is_linked = has_route | has_route.T
     labels, sizes = np.unique(label, return_counts=True)
     if sizes.max() == 1 and has_route.sum() > label.size:
-        raise RoadsError("has only one-way streets from which no route leads back; give a larger extract")
+        raise RoadsError("has only one-way streets with no return route; use a larger extract")
 
     component = np.full(label.size, NO_COMPONENT)
     places = on_sphere(*routes.snapped.T)

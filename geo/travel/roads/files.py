@@ -88,7 +88,7 @@ def load_tables(path: Path) -> tuple[dict[Profile, CellTable], bytes]:
 
         index = json.loads((folder / INDEX).read_bytes())
         if index["format"] != FORMAT:
-            raise RoadsError(f"{path}: another version prepared this road network; prepare it again with {command}")
+            raise RoadsError(f"{path}: this road network is from another version; prepare it again with {command}")
 
         profiles = [Profile[name] for name in index["profiles"]]
         tables = {profile: _load_table(folder, profile) for profile in profiles}
@@ -103,11 +103,11 @@ def _explain_missing(path: Path, command: str) -> str:
     indexes = sorted([*path.glob(f"*.roads/{INDEX}"), *path.parent.glob(f"*.roads/{INDEX}")])
     if indexes:
         networks = ", ".join(str(index.parent.with_suffix("")) for index in indexes)
-        return f"no prepared road network; give a prepared one ({networks}), or make one with `gig travel roads`"
+        return f"no prepared road network; use an existing one ({networks}) or create one with `gig travel roads`"
 
     if path.is_file():
-        return f"is a file; if it is an extract, run `gig travel roads {path}`, and give the path that this prints"
-    return f"no prepared road network; make one with {command}"
+        return f"is a file; if it is an extract, run `gig travel roads {path}` and use the path that it prints"
+    return f"no prepared road network; create one with {command}"
 
 
 def _load_table(folder: Path, profile: Profile) -> CellTable:

@@ -170,7 +170,7 @@ async def _play(screen: Screen, server: ServerProcess, clock: PacedClock) -> Dem
 
     def end_early() -> None:
         if not stop.is_set():
-            screen.console.print("Ending the demo. The summary follows when all open calls have ended.")
+            screen.console.print("Ending the demo. The summary follows once all in-flight requests have finished.")
         stop.set()
 
     for number in (signal.SIGINT, signal.SIGTERM):

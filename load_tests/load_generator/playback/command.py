@@ -334,14 +334,14 @@ def load(
         if rush_hour:
             recorded_trace = build_rush_hour(rush_hour, seed, (seconds or 0) * speed)
         elif trace is None:
-            fail("name a trace with --trace, or a number of couriers with --rush-hour", USAGE)
+            fail("specify a trace with --trace, or a number of couriers with --rush-hour", USAGE)
         else:
             with progress_bar(f"Reading {trace.name}") as report:
                 recorded_trace = read_trace(trace, build_read_options(zones, 0, since, until), format_name, report)
             for line in recorded_trace.tally.lines():
                 typer.echo(line, err=True)
         if recorded_trace.metadata.plane is not None:
-            fail("this trace has positions on a plane; a server needs positions on the globe", USAGE)
+            fail("this trace has planar coordinates; a server requires latitudes and longitudes", USAGE)
         day, mapped_ids = _with_allowed_ids(prepare(recorded_trace, behaviour_settings, seed))
 
         issuer = load_issuer(key, settings) if target else Issuer(new_key())
@@ -423,7 +423,7 @@ def _run(plan: LoadPlan, work: Run) -> tuple[LoadResult, list[str] | None]:
         with rare_collections():
             return run_process(work)
     except CallError as error:
-        fail(f"{plan.target}: {error.code.name}: {error}; does a server run there?", FAILED)
+        fail(f"{plan.target}: {error.code.name}: {error}; is a server running there?", FAILED)
     except ServerFailed as error:
         fail(str(error), FAILED)
 

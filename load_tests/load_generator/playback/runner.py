@@ -224,8 +224,8 @@ def check_playable(behaviour: Behaviour) -> None:
     """Raise TraceError if the behaviour uses any settings that the simulated apps do not support."""
     couriers = behaviour.couriers
     if names := couriers.find_replay_only():
-        advice = "use a behaviour without that" if couriers.supply else "add +live to --behaviour to turn that off"
-        raise TraceError(f"behaviour {behaviour.name}: only a replay can play {', '.join(names)}: {advice}")
+        advice = "use a different behaviour" if couriers.supply else "add +live to --behaviour to disable them"
+        raise TraceError(f"behaviour {behaviour.name}: only replays support {', '.join(names)}: {advice}")
 
 
 async def run_load(

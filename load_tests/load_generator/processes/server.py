@@ -137,7 +137,7 @@ class ServerProcess:
             return sentence.removeprefix(ERROR_PREFIX)
 
         assert self._process is not None, "started above"
-        return f"the server ended with code {self._process.returncode}:\n{tail}"
+        return f"the server exited with code {self._process.returncode}:\n{tail}"
 
     async def stop(self) -> None:
         """Shut the server down gracefully. Raise ServerFailed if it does not exit with code 0."""

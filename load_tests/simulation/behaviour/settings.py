@@ -173,7 +173,7 @@ class Usual(Model):
     @model_validator(mode="after")
     def _has_tariffs(self) -> Usual:
         if self.currency != "USD" and (self.fare is None or self.pay is None):
-            raise ValueError(f"give the fare and the pay in {self.currency}")
+            raise ValueError(f"specify both the fare and the pay in {self.currency}")
         return self
 
 

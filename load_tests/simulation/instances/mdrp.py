@@ -132,7 +132,7 @@ class MdrpSimulation(Simulation):
                 self.decide(command, now)
             except DispatchError as error:
                 where = f"{self._instance.name}/orders.txt"
-                raise TraceError(f"{where}: the market refuses order {order.name!r}: {error}") from None
+                raise TraceError(f"{where}: the market rejected order {order.name!r}: {error}") from None
 
         return place
 

@@ -102,7 +102,7 @@ def _check_orders(instance: Instance, solution: Solution) -> list[str]:
 
     for name, delivery in solution.orders.items():
         if name not in assigned:
-            problems.append(f"order {name} is delivered, but in no assignment")
+            problems.append(f"order {name} is delivered, but is not in any assignment")
         elif (delivery.courier, delivery.pickup) != (assigned[name].courier, assigned[name].pickup):
             problems.append(f"order {name}: courier or pickup differ between the files")
 
@@ -128,7 +128,7 @@ def _check_assignments(instance: Instance, solution: Solution) -> list[str]:
         if assignment.pickup > shift.off + TOLERANCE:
             problems.append(f"{name}: pickup after the shift's end")
         if len({order.restaurant for order in bundle}) > 1:
-            problems.append(f"{name}: orders of different restaurants")
+            problems.append(f"{name}: orders from different restaurants")
 
         for order in bundle:
             if assignment.assigned < order.placement - TOLERANCE:

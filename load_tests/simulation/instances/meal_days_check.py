@@ -114,9 +114,9 @@ def _check_order(order: Record, steps: Sequence[WrittenStep]) -> Iterator[str]:
 
     pickup = steps[0]
     if _is_before(pickup.assigned_s, order["request_time"].timestamp()):
-        yield "is handed out before it is placed"
+        yield "is assigned before it is placed"
     if _is_before(pickup.departed_s, pickup.assigned_s):
-        yield "its courier sets off before it is handed out"
+        yield "its courier sets off before it is assigned"
     if _is_before(pickup.done_s, (order["pickup_after"] or order["request_time"]).timestamp()):
         yield "is picked up before it is ready"
 

@@ -30,7 +30,7 @@ def check_currency(trace: Trace, behaviour: Behaviour, currency: str) -> None:
     if baseline != currency and (behaviour.clients.demand or behaviour.couriers.supply):
         raise TraceError(
             f"behaviour {behaviour.name}: the usual fares are in {baseline}, "
-            f"but those of the policy are in {currency}. "
+            f"but the policy's fares are in {currency}. "
             f"Use a policy in {baseline}, or set [usual] in a behaviour file: see `gig behaviour show reactions`"
         )
 

@@ -58,7 +58,7 @@ def parse_window(text: str | None, trace: Trace, policy: policy_pb.Policy) -> Wi
     if text is None:
         return None
     if not isinstance(text, str) or text.count("..") != 1:
-        raise ExperimentError(f"window must be a text such as {EXAMPLE}, not {text!r:.60}")
+        raise ExperimentError(f"window must be a string such as {EXAMPLE}, not {text!r:.60}")
 
     zone = get_market_zone(trace, policy)
     default = find_default_window(trace)
@@ -71,7 +71,7 @@ def parse_window(text: str | None, trace: Trace, policy: policy_pb.Policy) -> Wi
     request_us = to_utc_us(trace.requests["request_time"])
     if not ((start_us <= request_us) & (request_us <= end_us)).any():
         requests = _format_span(default.start_us, int(request_us.max()), zone)
-        raise ExperimentError(f"window: {text} has no request; the trace has requests from {requests}")
+        raise ExperimentError(f"window: {text} contains no requests; the trace has requests from {requests}")
     return Window(start_us, end_us)
 
 
@@ -79,7 +79,7 @@ def _parse_time_us(text: str, zone: ZoneInfo) -> int:
     try:
         time = datetime.fromisoformat(text)
     except ValueError:
-        raise ExperimentError(f"window: {text!r:.60} is not a date with a time, as in {EXAMPLE}") from None
+        raise ExperimentError(f"window: {text!r:.60} is not a valid date and time, such as {EXAMPLE}") from None
 
     if not 1970 <= time.year < 2200:
         raise ExperimentError(f"window: {text} must be in the years 1970 to 2199")

@@ -105,7 +105,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
         for batch in read_csv_batches(path, report, tally):
             names = [COLUMN_ALIASES.get(name, name) for name in batch.column_names]
             if len(set(names)) < len(names):
-                raise TraceError(f"{path}: has the same column twice, under two names")
+                raise TraceError(f"{path}: contains the same column under two different names")
             table = batch.rename_columns(names)
             require_columns(path, table, REQUIRED_COLUMNS)
             unread = [name for name in names if name not in (*REQUIRED_COLUMNS, *OPTIONAL_COLUMNS)]

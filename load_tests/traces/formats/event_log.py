@@ -38,10 +38,10 @@ class EventLogFormat(Format):
     title = "an event log written by gig log export"
     mapping = """\
 Each placed job is a request, with its windows, stays and load.
-Its recorded_ columns hold the times, the fare and pay including waiting, the tip, and the
-last courier. Its stops between pickup and drop-off have their results. Quotes that were never accepted are no requests.
+Its recorded_ columns contain the times, the fare and pay including waiting, the tip, and the
+last courier. Its stops between pickup and drop-off have their results. Quotes that were never accepted are skipped.
 Each period online is a shift; a shift without an end in the log ends with the log. Each offer has its outcome, its pay,
-and how long the courier had been free. Quotes, ratings, contests and reviews are actions, without their free texts."""
+and how long the courier had been free. Quotes, ratings, contests and reviews are actions, without their free text."""
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path appears to be in this format."""

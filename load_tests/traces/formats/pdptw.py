@@ -68,7 +68,7 @@ In Sartori and Buriol's cities, couriers have the speed at which the mean leg ta
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - small file
         """Open the trace, raising TraceError if it is unreadable or invalid."""
         if not self.recognises(path):
-            raise TraceError(f"{path}: does not begin like {self.title}")
+            raise TraceError(f"{path}: does not look like {self.title}")
 
         text = _read_text(path)
         parse = _parse_li_lim if LI_LIM.search(text) else _parse_sartori_buriol
@@ -115,7 +115,7 @@ def _parse_sartori_buriol(path: Path, lines: list[str]) -> _Instance:
         nodes_at = words.index("NODES")
         edges_at = words.index("EDGES", nodes_at)
     except ValueError:
-        raise TraceError(f"{path}: needs a line NODES, and then a line EDGES") from None
+        raise TraceError(f"{path}: expected a NODES line followed by an EDGES line") from None
 
     header = Row(str(path), dict(line.partition(":")[::2] for line in words[:nodes_at]))
     nodes = _parse_nodes(path, lines, range(nodes_at + 1, edges_at))
@@ -138,7 +138,7 @@ def _parse_nodes(path: Path, lines: list[str], indexes: range) -> list[Row]:
         if cells := lines[index].split():
             node = Row(f"{path}, line {index + 1}", dict(zip(NODE_COLUMNS, cells, strict=False)))
             if node.number("id") != len(nodes):
-                raise TraceError(f"{node.where}: column 'id' must be {len(nodes)}, because nodes count from 0")
+                raise TraceError(f"{node.where}: column 'id' must be {len(nodes)}, as nodes are numbered from 0")
             nodes.append(node)
 
     if len(nodes) < 3:
@@ -155,10 +155,10 @@ def _fit_speed_mps(path: Path, positions: list[tuple[float, float]], matrix: Seq
         minutes = np.array([np.array(line.split(), np.uint32) for line in matrix])
         speed_mps = round(float(metres) / 60 / int(minutes.reshape(len(positions), len(positions)).sum()), 2)
     except (ValueError, ArithmeticError):
-        raise TraceError(f"{path}: EDGES needs {len(positions)} lines of as many whole minutes") from None
+        raise TraceError(f"{path}: EDGES needs {len(positions)} lines: a square matrix of whole minutes") from None
 
     if not MIN_COURIER_SPEED_MPS <= speed_mps <= MAX_COURIER_SPEED_MPS:
-        raise TraceError(f"{path}: the minutes of EDGES give couriers the impossible speed of {speed_mps:g} m/s")
+        raise TraceError(f"{path}: the travel times in EDGES imply an impossible courier speed of {speed_mps:g} m/s")
     return speed_mps
 
 
@@ -170,7 +170,7 @@ def _build_requests(instance: _Instance) -> pa.Table:
         partner = pairs.get(number) or int(node.number("pickup", 1, len(nodes) - 1))
         column = "pickup" if number in pairs else "delivery"
         if nodes[partner].number(column) != number:
-            raise TraceError(f"{nodes[partner].where}: column {column!r} must be {number}, as that node names this one")
+            raise TraceError(f"{nodes[partner].where}: column {column!r} must be {number}, to match its paired node")
 
     columns = {
         "request_id": [f"order-{number}" for number in pairs],

@@ -74,7 +74,7 @@ def field_column(record: type[Message], name: str, path: str, text: str) -> Colu
     """
     field = resolve_path(get_descriptor(record), path)[-1]
     if field.name in FREE_TEXT_FIELDS:
-        raise ValueError(f"{path}: tables do not show texts that people write")
+        raise ValueError(f"{path}: free-text fields cannot be exported")
 
     if field.message_type is not None:
         column_type = _MESSAGE_TYPES[field.message_type.full_name]

@@ -96,7 +96,7 @@ class Target:
             await connection.execute(f"SELECT pg_advisory_xact_lock({LOCK_KEY})")
             yield connection
         except asyncpg.InsufficientPrivilegeError as error:
-            advice = f"use a user who may create tables in the schema {self.schema} and owns those of an earlier load"
+            advice = f"use a user who may create tables in schema {self.schema} and owns any previously loaded ones"
             raise _load_error(f"--to: {error.args[0]}: {advice}") from None
         except asyncpg.LockNotAvailableError:
             raise _load_error(f"--to: the tables are still in use after {LOCK_LIMIT_S} s: try again later") from None
@@ -142,11 +142,11 @@ async def _connect(url: str) -> asyncpg.Connection:
             "--to: the URL is not valid: write postgresql://USER@HOST:PORT/DATABASE, and percent-encode a password"
         ) from None
     except asyncpg.PostgresError as error:
-        raise _load_error(f"--to: the server refuses the connection: {error}") from None
+        raise _load_error(f"--to: the server rejected the connection: {error}") from None
     except DATABASE_ERRORS as error:
         errno = getattr(error, "errno", None) or 0
         reason = f" ({os.strerror(errno)})" if errno > 0 else ""
-        raise _load_error(f"--to: cannot reach the server{reason}: start it, or correct host and port") from None
+        raise _load_error(f"--to: cannot reach the server{reason}: start it, or check the host and port") from None
 
 
 def _quote_literal(text: str) -> str:

@@ -209,7 +209,7 @@ def output_folder(out: Path) -> Iterator[Path]:
     out.mkdir(parents=True, exist_ok=True)
     old_names = {path.name for path in out.iterdir()} - {UNFINISHED}
     if others := old_names - NAMES:
-        raise DispatchError("FOLDER_TAKEN", f"{out} holds other files, such as {min(others)}: choose another folder")
+        raise DispatchError("FOLDER_TAKEN", f"{out} contains other files, such as {min(others)}: choose another folder")
 
     folder = out / UNFINISHED
     shutil.rmtree(folder, ignore_errors=True)

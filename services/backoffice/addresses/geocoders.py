@@ -139,7 +139,7 @@ class Geocoder:
 
         Each request uses a new client, so that searches cannot be linked through a cookie or a connection.
         """
-        unavailable = MarketUnavailable("GEOCODER_UNAVAILABLE", "the geocoder fails: try again, or send positions")
+        unavailable = MarketUnavailable("GEOCODER_UNAVAILABLE", "the geocoder is down: try again, or send positions")
         if self._requests >= MAX_REQUESTS:
             raise unavailable
 
@@ -164,7 +164,7 @@ class Geocoder:
         # geopy raises built-in exceptions if a response has an unexpected format.
         except (GeopyError, LookupError, TypeError, ValueError, AttributeError) as error:
             if not self._is_failing:
-                log.warning("the geocoder at %s fails: %s", url.host, type(error).__name__)
+                log.warning("the geocoder at %s failed: %s", url.host, type(error).__name__)
             self._is_failing = True
             raise unavailable from None
         finally:

@@ -118,7 +118,7 @@ class AddressIndex:
         except asyncpg.DataError:
             raise
         except DATABASE_ERRORS as error:
-            log.warning("addresses are not loaded yet, trying again: %s", redact_error(error))
+            log.warning("could not load the addresses, retrying: %s", redact_error(error))
             return False
         return True
 

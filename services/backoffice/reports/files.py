@@ -112,7 +112,7 @@ def read_stamp(content: bytes) -> StampedFile:
     except ValidationError:
         request = None
     if request is None or not request.last_event or values.get("language") not in CODES or "version" not in values:
-        raise InvalidField("file", "has no valid stamp of a report: give a file as `gig report` wrote it")
+        raise InvalidField("file", "has no valid report stamp: use an unmodified file from `gig report`")
 
     form: Format = "html"
     if content.startswith(b"%PDF"):
@@ -139,7 +139,7 @@ def find_differences(file: StampedFile, report: Report, figures_only: bool = Fal
     if file.form != "json":
         if file.content == expected:
             return []
-        return ["the file is not the one that the log gives; its JSON shows more"]
+        return ["the file does not match the log; verify the JSON version for details"]
 
     try:
         claimed = json.loads(file.content, object_pairs_hook=require_unique_keys)
@@ -163,7 +163,7 @@ def _compare_json(path: str, claimed: Any, actual: Any) -> Iterator[str]:
             if key in claimed and key in actual:
                 yield from _compare_json(key_path, claimed[key], actual[key])
             elif key in claimed:
-                yield f"{key_path}: the log does not give this"
+                yield f"{key_path}: is not in the regenerated report"
             else:
                 yield f"{key_path}: is missing from the file"
     elif claimed != actual:

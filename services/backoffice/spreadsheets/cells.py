@@ -50,7 +50,7 @@ def require_one_meaning(meanings: set[T], column: str, expected: str, reason: st
     if not meanings:
         raise InvalidField(column, f"must be {expected}", reason)
     if len(meanings) > 1:
-        raise InvalidField(column, f"has several meanings: write {expected}", reason)
+        raise InvalidField(column, f"is ambiguous: write {expected}", reason)
     return next(iter(meanings))
 
 

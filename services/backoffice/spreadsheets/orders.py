@@ -119,7 +119,7 @@ def read_orders(content: bytes, naming: Naming | None = None) -> OrderList:
     orders = _merge_rows([_build_order(sheet, number, columns, names) for number in row_numbers])
     count = sum(not order.is_hidden for order in orders)
     if count > MAX_ROWS:
-        raise build_unreadable_error(f"has {count} orders, and at most {MAX_ROWS} are possible: split it")
+        raise build_unreadable_error(f"has {count} orders, but at most {MAX_ROWS} are allowed: split it")
 
     return OrderList(
         orders=orders,
@@ -154,7 +154,7 @@ def _build_order(sheet: Sheet, number: int, columns: Mapping[str, int], names: M
 
 def _find_problem(key: str, cell: Cell) -> str:
     if cell.is_shared and key in ("cash", "weight", *COUNT_KEYS):
-        return "is merged across several orders, and can be their sum: give each row its own value"
+        return "is merged across several orders, so it could be their total: give each row its own value"
     if _FAILED_FORMULA.fullmatch(cell.text):
         return f"shows {shorten_for_error(cell.text)}: write its value"
     return cell.problem
@@ -414,7 +414,7 @@ def _parse_moments(cells: Cells, zone: ZoneInfo) -> dict[str, Moment]:
     """Parse an order's date and times, by column key. A time window is split into its start and end."""
     moments = {key: _parse_moment(key, cells[key], zone) for key in ("date", *_TIME_KEYS) if key in cells}
     if "date" in moments and moments["date"].clock not in (None, time()):
-        raise InvalidField("date", 'must have no time of day: move it to "pickup from" or "deliver by"', "BAD_TIME")
+        raise InvalidField("date", 'must not include a time: move it to "pickup from" or "deliver by"', "BAD_TIME")
 
     for key, (start_key, end_key) in WINDOWS.items():
         if key not in cells:
@@ -567,7 +567,7 @@ def _flag_ambiguous_dates(orders: Sequence[OrderRow], zone: ZoneInfo) -> Iterato
     for order, dates in zip(orders, dates_by_order, strict=True):
         unclear_keys = [key for key, text in dates.items() if is_foreign and count_dates({text: 1}).unclear]
         if unclear_keys and order.error is None:
-            error = InvalidField(unclear_keys[0], "has two meanings: write a date such as 2027-01-05", "BAD_TIME")
+            error = InvalidField(unclear_keys[0], "is ambiguous: write a date such as 2027-01-05", "BAD_TIME")
             yield replace(order, error=error)
         else:
             yield order

@@ -151,7 +151,7 @@ def _read_workbook(content: bytes) -> Sheet:
     except InvalidField:
         raise
     except Exception:  # openpyxl can raise any exception for a corrupt file
-        raise build_unreadable_error("is no XLSX file, or is damaged: save it again as XLSX or CSV") from None
+        raise build_unreadable_error("is not a valid XLSX file: save it again as XLSX or CSV") from None
 
 
 def _check_size(sizes: Iterable[int]) -> None:

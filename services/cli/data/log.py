@@ -44,8 +44,8 @@ from services.runtime.settings import Settings
 log_app = typer.Typer(help="Export, show, check or audit a market's event log.", no_args_is_help=True)
 
 REBUILD_TABLES = (
-    "Pay and bill nobody from these tables. To build them again from the log, stop the server and run `gig backup`. "
-    "Then, in an empty folder, run `gig restore` with --until and the last event that the backup names."
+    "Do not pay or bill from these tables. To rebuild them from the log, stop the server and run `gig backup`. "
+    "Then, in an empty folder, run `gig restore` with --until and the last event reported by the backup."
 )
 
 Out = Annotated[Path, typer.Argument(help="Output file, compressed if its name ends in .gz.")]
@@ -162,7 +162,7 @@ async def check(
         fault_count += tables.fault_count
         first_faults += [*tables.first_faults, REBUILD_TABLES]
     if tables and tables.waiting_events:
-        warn(f"the tables do not show the last {pluralise(tables.waiting_events, 'event')} with pay yet: check again")
+        warn(f"the last {pluralise(tables.waiting_events, 'event')} with pay may not be projected yet: check again")
 
     if as_json:
         summary = {
@@ -215,7 +215,7 @@ async def audit(
     if table.rows:
         print_table(table)
     else:
-        typer.echo("The log holds no action of an operator or reviewer.")
+        typer.echo("The log contains no operator or reviewer actions.")
 
 
 @log_app.command()

@@ -70,7 +70,7 @@ def read_proofs(path: Path) -> list[Proof]:
     except ProofError as error:
         fail(f"{path} proves nothing: {error}", FAILED)
     except (ValueError, TypeError, RecursionError, ParseError):
-        fail(f"{path} is no checkpoint or receipt: give the JSON file as it was saved", USAGE)
+        fail(f"{path} is not a checkpoint or receipt: pass the original JSON file", USAGE)
 
 
 def _verify_proof(path: Path, message: log_pb.Receipt) -> Proof:
@@ -121,7 +121,7 @@ class ProofCheck:
                 self.proved_events = size
             else:
                 cause = self._explain_mismatch(proof)
-                self._faults.append(f"{proof.path}: events 1 to {size} are not those of its checkpoint: {cause}")
+                self._faults.append(f"{proof.path}: events 1 to {size} do not match its checkpoint: {cause}")
         return event
 
     def _check_holder(self, proof: Proof, payee_ids: list[str]) -> None:
@@ -135,7 +135,7 @@ class ProofCheck:
 
         # Only an erasure can explain the missing ID. In that case, no event has the ID and a payee has a pseudonym.
         if worker_id in self._tree.people or not any(map(PSEUDONYM.fullmatch, payee_ids)):
-            self._faults.append(f"{proof.path}: event {self._tree.size} lacks the lines of {worker_id}")
+            self._faults.append(f"{proof.path}: event {self._tree.size} is missing the pay lines of {worker_id}")
         elif worker_id not in self._erased_ids:
             self._erased_ids.add(worker_id)
             warn(f"the log has the lines of {worker_id} under a pseudonym. Not proved: that they asked for an erasure")
@@ -145,7 +145,7 @@ class ProofCheck:
         if self._tree.signer is None:
             return "this log has no key, so it was pseudonymised or changed"
         if self._tree.signer.verifier_key != proof.receipt.verifier_key:
-            return "the log has another key, so one of the two is forged or belongs to another market"
+            return "the log has a different key, so either the log or the proof is forged or from another market"
         return "the log was changed"
 
     def faults(self) -> list[str]:
@@ -233,11 +233,11 @@ def witness(
     1. It exits with code 3 if the server returns no checkpoint.
     """
     if not url.startswith(("https://", "http://")):
-        fail(f"{url}: the address must begin with https:// or http://", USAGE)
+        fail(f"{url}: the URL must start with https:// or http://", USAGE)
 
     proofs = read_proofs(file) if file.exists() else []
     if any(proof.lines for proof in proofs):
-        fail(f"--file: {file} holds a receipt, which a new checkpoint would replace: choose another file", USAGE)
+        fail(f"--file: {file} contains a receipt, which would be overwritten: choose another file", USAGE)
     previous = proofs[0] if proofs else None
     known_size = previous.checkpoint.size if previous else 0
 
@@ -268,13 +268,13 @@ def _report_conflict(file: Path, response: log_pb.GetCheckpointResponse, key: st
         conflict.write_text(MessageToJson(response), "utf-8")
 
     if response.verifier_key != key:
-        warn(f"the key was {key}, and now is {response.verifier_key}: check the address and --market")
+        warn(f"the key has changed from {key} to {response.verifier_key}: check the address and --market")
     for rewind in response.rewinds:
         cause = "a backup was restored" if rewind.restored else "its database lost events"
         time = format_moment(timestamp_us(rewind.time), UTC)
         warn(f"the server claims that the log went back to event {rewind.last_sequence} on {time}, as {cause}")
 
-    fail(f"the log's past has changed: {error}. Keep {file} and {conflict} as evidence", FAILED)
+    fail(f"the log's history has changed: {error}. Keep {file} and {conflict} as evidence", FAILED)
 
 
 async def _fetch_checkpoint(url: str, token: str, market: str, known_size: int) -> log_pb.GetCheckpointResponse:
@@ -295,7 +295,7 @@ async def _fetch_checkpoint(url: str, token: str, market: str, known_size: int) 
                     break
                 if not 0 < int(pause) < deadline_s - monotonic():
                     break
-                warn(f"the server is busy: asking again in {pause} s")
+                warn(f"the server is busy: retrying in {pause} s")
                 await asyncio.sleep(int(pause))
 
         if response.ok:
@@ -306,4 +306,4 @@ async def _fetch_checkpoint(url: str, token: str, market: str, known_size: int) 
     except (aiohttp.ClientError, TimeoutError, ValueError, ParseError) as error:
         reason = str(error) or "no response"
 
-    fail(f"{url} gave no checkpoint, so nothing is checked: {reason}", NO_CHECKPOINT)
+    fail(f"{url} did not return a checkpoint, so nothing was checked: {reason}", NO_CHECKPOINT)

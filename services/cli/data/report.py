@@ -126,7 +126,7 @@ def verify(
     differences = files.find_differences(stamp, report, figures_only)
     digest = report.evidence.digest()
     if differences and stamp.version != report.version and not figures_only:
-        warn(f"the file names version {stamp.version}, whose words may differ: verify its JSON with --figures-only")
+        warn(f"the file is from version {stamp.version}, so its text may differ: verify its JSON with --figures-only")
     differences = proofs.faults() + differences
 
     if as_json:

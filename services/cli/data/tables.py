@@ -83,13 +83,13 @@ def tables(
     choice = Choice(file_format or Format.PARQUET, real_ids, _to_us(start), _to_us(end))
 
     if any(str(path).startswith(("postgres:/", "postgresql:/")) for path in (out, source)):
-        fail("to load the tables into a database, write --to before its URL", USAGE)
+        fail("to load the tables into a database, pass its URL with --to", USAGE)
 
     if to is not None:
         if file_format is not None:
             fail("--format: applies only to files, so leave it out with --to", USAGE)
         if out is not None and (source is not None or out.is_dir() or not out.exists()):
-            fail(f"--to: writes no folder, and {out} is not the file of a log: leave it out", USAGE)
+            fail(f"--to: does not write to a directory, and {out} is not a log file: omit it", USAGE)
 
         target = _parse_target(to, DEFAULT_SCHEMA if schema is None else schema)
         counts = _load_tables(settings, out, target, choice)
@@ -99,7 +99,7 @@ def tables(
         return
 
     if out is None:
-        fail("name a folder for the tables, or a database with --to", USAGE)
+        fail("specify an output directory, or a database with --to", USAGE)
     if schema is not None:
         fail("--schema: needs --to", USAGE)
 
@@ -109,7 +109,7 @@ def tables(
 
 def _parse_target(url: str, schema: str) -> Target:
     if not url.startswith(("postgresql://", "postgres://")):
-        fail("--to: must begin with postgresql://", USAGE)
+        fail("--to: must start with postgresql://", USAGE)
     if not re.fullmatch("(?!pg_)[a-z][a-z0-9_]{0,62}", schema):
         fail("--schema: use up to 63 lower-case letters, digits and _, beginning with a letter and not with pg_", USAGE)
     return Target(url, schema)

@@ -96,7 +96,7 @@ def _parse_request(method: Method, text: str) -> Message:
     try:
         content = json.loads(text)
     except (ValueError, RecursionError) as error:
-        fail(f"the request is not JSON ({error}): put it in single quotes, and its names in double quotes", USAGE)
+        fail(f"the request is not JSON ({error}): wrap it in single quotes and double-quote its keys", USAGE)
     if not isinstance(content, dict):
         fail('the request must be a JSON object, such as {"page_size": 10}', USAGE)
 

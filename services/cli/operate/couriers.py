@@ -151,7 +151,7 @@ def _parse_document(text: str) -> tuple[courier_pb.CourierDocument, date | None]
     try:
         day = date(*strptime(last_day, "%Y-%m-%d")[:3]) if last_day else None
     except ValueError:
-        fail(f"--document: {last_day!r} is no date: write it as 2027-03-31", USAGE)
+        fail(f"--document: {last_day!r} is not a valid date: use the format 2027-03-31", USAGE)
 
     # Adding a day to date.max would overflow, so treat such a document as never expiring.
     next_day = None if day is None or day == date.max else day + timedelta(days=1)

@@ -218,7 +218,7 @@ def cancel(
     states = [finding.parse_enum_option(job_pb.JobState, "--state", name) for name in state or ()]
     selection = operations_pb.JobSelection(states=states, courier_id=of_courier, zone=zone, text=text)
     if bool(job_ids) == bool(selection.ListFields()):
-        fail("name jobs by id, or select them with --state, --of-courier, --zone or --text", USAGE)
+        fail("either specify jobs by ID, or select them with --state, --of-courier, --zone or --text", USAGE)
 
     with server.client(changes=True) as caller:
         response = caller.intervene(

@@ -170,7 +170,7 @@ def settle(
     partial_amount = 0 if amount is None else _parse_amount(amount, response.currency_code)
     is_valid_amount = person and len(periods) == 1 and 0 < partial_amount <= abs(periods[0].amounts.open)
     if partial_amount and not is_valid_amount:
-        fail("--amount: needs --person, and --account if several are open. It is at most what is open", USAGE)
+        fail("--amount: needs --person (and --account if several are open) and cannot exceed the balance", USAGE)
 
     for open_account in dict.fromkeys(period.account for period in periods):
         _print_periods(response, open_account, periods, zone)

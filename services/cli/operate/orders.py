@@ -258,7 +258,7 @@ def _print_row_notes(row: job_service_pb.ImportedRow, zone: tzinfo) -> None:
 
     for match in row.matches:
         if match.approximate:
-            typer.echo(f'Row {row.row}: the map lacks the house "{match.text}". The job uses {match.found}.')
+            typer.echo(f'Row {row.row}: house "{match.text}" is not on the map. The job uses {match.found}.')
         elif match.text != match.found:
             typer.echo(f'Row {row.row}: "{match.text}" is {match.found}.')
 

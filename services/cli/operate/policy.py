@@ -168,7 +168,7 @@ def publish(
         if dry_run:
             return
         if preview.couriers and not (yes or as_json) and sys.stdin.isatty() and not typer.confirm("Publish it?"):
-            fail("nothing is published", FAILED)
+            fail("nothing was published", FAILED)
 
         effective_time = None
         wait = timedelta(days=notice)
@@ -215,7 +215,7 @@ def _reject_conflicts(name: str, rows: list[tuple[str, str, str, str]], *, is_ne
                 err=True,
             )
         text = (
-            "nothing is published. To keep a value of the market, write it into the file. "
+            "nothing was published. To keep one of the market's values, copy it into the file. "
             "To publish the file's values of these parameters, add --update --overwrite, "
             "which keeps the market's other changes"
         )
@@ -232,7 +232,7 @@ def _confirm_update(name: str, *, can_ask: bool) -> None:
     """Ask for confirmation to update the file. Exit if the user declines or cannot be prompted."""
     question = f"Copy them into {name}, keep your own edits, and publish it?"
     if not (can_ask and sys.stdin.isatty() and typer.confirm(question)):
-        text = "nothing is published. Add --update to copy these changes into the file, or --overwrite to undo them"
+        text = "nothing was published. Add --update to copy these changes into the file, or --overwrite to undo them"
         fail(text, FAILED)
 
 

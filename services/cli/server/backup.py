@@ -67,7 +67,7 @@ async def backup(
     """
     folder = folder or settings.backups
     if folder is None:
-        fail("name the folder of the backups, or set it in the setting backups", USAGE)
+        fail("specify a backup directory, or configure the backups setting", USAGE)
     if verify:
         await _verify(folder, settings, as_json=as_json)
         return
@@ -98,7 +98,7 @@ async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
     """Restore the newest backup into a temporary database and check each market's log, ledger and pay projections."""
     path = _find_backup(folder)
     if path is None:
-        raise BackupError(f"{folder} holds no backup")
+        raise BackupError(f"{folder} does not contain a backup")
     manifest = check_backup(path)
     damaged = restoring.find_damaged_files(path, manifest)
 
@@ -180,7 +180,7 @@ async def _restore_log_files(folder: Path, settings: Settings, until: int | None
     parts = find_parts(folder, settings.named_market, until)
     if not parts:
         of_market = f" of market {settings.named_market!r}" if settings.named_market else ""
-        raise BackupError(f"{folder} holds no backup{of_market}")
+        raise BackupError(f"{folder} does not contain a backup{of_market}")
     until = until or parts[-1].last
     _check_until(until, parts[-1].last)
 

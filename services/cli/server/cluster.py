@@ -235,8 +235,8 @@ def worker(settings: ClusterSettings) -> None:
     any requests.
     """
     if not settings.database_url:
-        fail("database_url: set --database-url to the PostgreSQL server that holds the markets' logs", USAGE)
+        fail("database_url: set --database-url to the PostgreSQL server that stores the event logs", USAGE)
     if "market" not in settings.model_fields_set and settings.markets is None:
-        fail("market: name the markets of this worker with --market or --markets", USAGE)
+        fail("market: specify this worker's markets with --market or --markets", USAGE)
 
     run_server(lambda: run_worker(settings))

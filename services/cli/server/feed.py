@@ -65,7 +65,7 @@ def run(settings: ClusterSettings, market: Markets = None, form: FormatName = "j
     After a restart, publishing resumes where it left off. /metrics, /healthz and /readyz are served at --http-address.
     """
     if not settings.database_url:
-        fail("database_url: set --database-url to the database of the markets", USAGE)
+        fail("database_url: set --database-url to the database that stores the event logs", USAGE)
 
     logs.set_up()
     run_process(run_feed(settings, validate_markets(market), _parse_format(form)))
@@ -104,14 +104,14 @@ async def _print_events(client: Client, filters: list[str], since: timedelta | i
 async def warn_of_unpublished(client: Client, markets: list[str]) -> None:
     """Warn about markets with no published events. The ID may be mistyped, or the market may not have started yet."""
     for market_id in await find_unpublished_markets(client.jetstream(), markets):
-        warn(f"--market {market_id}: the feed has published no events of this market yet; check the id")
+        warn(f"--market {market_id}: the feed has not published any events for this market yet; check the ID")
 
 
 def validate_markets(markets: list[str] | None) -> list[str]:
     """Validate and return the --market IDs, exiting with a usage error if any is invalid."""
     for market_id in markets or ():
         if not re.fullmatch(MARKET, market_id):
-            fail(f"--market {market_id}: an id {PATTERNS[MARKET]}", USAGE)
+            fail(f"--market {market_id}: an ID {PATTERNS[MARKET]}", USAGE)
     return markets or []
 
 
@@ -120,7 +120,7 @@ def parse_kinds(text: str | None) -> list[str]:
     kinds = [kind.strip() for kind in text.split(",")] if text else []
     for kind in kinds:
         if kind not in EVENT_KINDS:
-            fail(f"--kind {kind}: there is no such kind of event; choose from {', '.join(sorted(EVENT_KINDS))}", USAGE)
+            fail(f"--kind {kind}: unknown event kind; choose from {', '.join(sorted(EVENT_KINDS))}", USAGE)
     return kinds
 
 
@@ -138,7 +138,7 @@ def _parse_since(text: str | None) -> timedelta | int | None:
 
     match = re.fullmatch(r"([0-9]{1,9})([smhd]?)", text)
     if match is None:
-        fail(f"--since {text}: must be a time such as 10m or 2h, or the number of an event", USAGE)
+        fail(f"--since {text}: must be a duration such as 10m or 2h, or an event sequence number", USAGE)
 
     count = int(match[1])
     unit = match[2]

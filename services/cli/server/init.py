@@ -221,7 +221,7 @@ class Interview:
         optional = {*OPTIONAL, unused_rate}
         missing = [_to_flag(name) for name, text in options.items() if text is None and name not in optional]
         if missing and not _has_terminal():
-            fail(f"there is no terminal to ask in, so these options are required: {', '.join(missing)}", USAGE)
+            fail(f"cannot prompt without a terminal, so these options are required: {', '.join(missing)}", USAGE)
 
         self._options = options
         self._is_interactive = bool(missing)
@@ -375,7 +375,7 @@ def _parse_time_zone(text: str) -> str:
 
 def _parse_currency(text: str) -> str:
     if text.upper() not in DIGITS:
-        raise ValueError("must be a code of ISO 4217, such as EUR, USD or JPY")
+        raise ValueError("must be an ISO 4217 code, such as EUR, USD or JPY")
     return text.upper()
 
 

@@ -69,12 +69,12 @@ async def _carry_out(data: bytes, handlers: Mapping[str, Handler]) -> Record:
     request: Record = json.loads(data)
     name = request.pop("command")
     if name not in handlers:
-        return {"error": f"this worker does not know the command {name!r}: its version may be older"}
+        return {"error": f"this worker does not support the command {name!r}: it may be running an older version"}
 
     try:
         return await handlers[name](**request)
     except DispatchError as error:
         return {"error": error.message}
     except Exception as error:  # the operator must get a response to every command
-        log.error("the command %s has failed: %s", name, redacted_traceback(error))
-        return {"error": f"the command has failed ({type(error).__name__}): see the worker's log"}
+        log.error("command %s failed: %s", name, redacted_traceback(error))
+        return {"error": f"the command failed ({type(error).__name__}): see the worker's log"}

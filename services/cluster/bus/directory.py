@@ -102,7 +102,7 @@ class NatsDirectory(Directory):
             except Exception as error:  # keep watching, even after an unexpected error
                 if not has_warned:
                     log.warning(
-                        "JetStream does not respond: the markets stay as they are known (%s)", type(error).__name__
+                        "JetStream is not responding; using the cached market directory (%s)", type(error).__name__
                     )
                 has_warned = True
                 await asyncio.sleep(RETRY_S)

@@ -167,7 +167,7 @@ class NatsBus:
         while True:
             await asyncio.sleep(HEARTBEAT_INTERVAL_S)
             if self.connection.is_closed:
-                self._lose("the NATS servers have ended the connection for good: see the log")
+                self._lose("the NATS servers have closed the connection permanently: see the log")
             self._edge.remove_silent_workers()
             self._edge.check_unanswered()
             self._worker.remove_silent_edges()
@@ -217,8 +217,8 @@ def _check_servers(connection: Client, role: ProcessRole) -> None:
     """Raise NatsError if the servers' permissions or payload limit are too restrictive for this role."""
     if is_forbidden(connection.last_error):
         raise NatsError(
-            f"this user of the NATS servers may not do what a process of the role {role} does: set nats to the URL "
-            "of its own user"
+            f"this NATS user does not have the permissions for the {role} role: set nats to the URL "
+            "for that role's user"
         )
     if connection.max_payload < MAX_PAYLOAD:
         raise NatsError(

@@ -64,9 +64,7 @@ class Devices:
     async def verify_token(self, token: str) -> Caller:
         """Verify a device token and return its caller. Raises Unauthenticated, Exhausted or MarketUnavailable."""
         if token.startswith(CODE):
-            raise Unauthenticated(
-                "TOKEN_INVALID", "this is the code of an invitation: exchange it with POST /session/token"
-            )
+            raise Unauthenticated("TOKEN_INVALID", "this is an invitation code: exchange it with POST /session/token")
 
         caller = self._callers.get(token)
         if caller is None:

@@ -75,15 +75,13 @@ def read_private_key(path: Path) -> PrivateKey:
     try:
         key = load_pem_private_key(path.read_bytes(), None)
     except (OSError, *UNREADABLE) as error:
-        raise KeysError(
-            f"{path} is not a private key in PEM without a password: {describe_key_error(error)}"
-        ) from error
+        raise KeysError(f"{path} is not an unencrypted PEM private key: {describe_key_error(error)}") from error
 
     if isinstance(key, Ed25519PrivateKey):
         return key
     if isinstance(key, EllipticCurvePrivateKey) and isinstance(key.curve, SECP256R1):
         return key
-    raise KeysError(f"{path}: unsupported kind of key: create one for ES256 or EdDSA with `gig keys new`")
+    raise KeysError(f"{path}: unsupported key type: create one for ES256 or EdDSA with `gig keys new`")
 
 
 def write_private_key(path: Path, key: PrivateKey) -> None:

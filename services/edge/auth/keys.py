@@ -76,11 +76,11 @@ class KeyFile:
         try:
             self.keys = read_keys(self._path)
         except KeysError as error:
-            log.error("the old keys stay in force: %s", error)
+            log.error("keeping the old keys: %s", error)
             return
 
         self.generation += 1
-        log.info("%d keys for tokens were read again", len(self.keys))
+        log.info("reloaded %d token keys", len(self.keys))
 
     def _read_stamp(self) -> tuple[int, int, int] | None:
         """Return a value that changes whenever the file does, or None if the file is inaccessible."""
@@ -96,7 +96,7 @@ def read_keys(path: Path) -> Mapping[str, VerifyingKey]:
     try:
         text = path.read_text("utf-8-sig")
     except (OSError, UnicodeDecodeError) as error:
-        raise KeysError(f"cannot read the keys for tokens: {error}") from error
+        raise KeysError(f"cannot read the token keys: {error}") from error
 
     if text.lstrip().startswith("-----BEGIN"):
         return {"": _from_pem(path, text)}
@@ -108,7 +108,7 @@ def read_keys(path: Path) -> Mapping[str, VerifyingKey]:
 
     keys = parse_key_set(content, str(path))
     if not keys:
-        raise KeysError(f"{path} holds no usable key: {SUPPORTED_KEYS}")
+        raise KeysError(f"{path} contains no usable key: {SUPPORTED_KEYS}")
     return keys
 
 
@@ -116,10 +116,10 @@ def _from_pem(path: Path, text: str) -> VerifyingKey:
     try:
         key = load_pem_public_key(text.encode())
     except UNREADABLE as error:
-        raise KeysError(f"{path} is not a public key in PEM: {describe_key_error(error)}") from error
+        raise KeysError(f"{path} is not a PEM public key: {describe_key_error(error)}") from error
 
     if not _get_algorithms(key):
-        raise KeysError(f"{path}: unsupported kind of key: {SUPPORTED_KEYS}")
+        raise KeysError(f"{path}: unsupported key type: {SUPPORTED_KEYS}")
     return VerifyingKey(key, _get_algorithms(key))
 
 
@@ -150,7 +150,7 @@ def parse_key_set(content: Any, source: str) -> Mapping[str, VerifyingKey]:
         try:
             keys[key_id] = _from_jwk(jwk)
         except (*UNREADABLE, KeyError, AttributeError, jwt.PyJWTError):
-            log.warning("%s: the key %r is ignored: %s", source, key_id, SUPPORTED_KEYS)
+            log.warning("%s: ignoring key %r: %s", source, key_id, SUPPORTED_KEYS)
     return keys
 
 

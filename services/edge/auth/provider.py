@@ -39,7 +39,7 @@ class ProviderError(ValueError):
 
 def provider_unavailable_error() -> MarketUnavailable:
     """Return the retryable error for a request that needs the provider while it is unavailable."""
-    text = "the server gets no usable response from the identity provider (its log says why): try again"
+    text = "the identity provider is unavailable (see the server log for details): try again"
     return MarketUnavailable("PROVIDER_UNAVAILABLE", text)
 
 
@@ -128,11 +128,11 @@ class Provider:
 
             if responses != self._responses:
                 self._use(responses)
-                log.info("tokens are checked with %d keys of %s", len(self.keys), self.issuer)
+                log.info("verifying tokens with %d keys from %s", len(self.keys), self.issuer)
                 await asyncio.to_thread(self._save, responses)
         except ValueError as error:
             if str(error) != self.failure:
-                log.warning("oidc_issuer: %s; %d known keys stay in force", error, len(self.keys))
+                log.warning("oidc_issuer: %s; keeping %d cached keys", error, len(self.keys))
             self.failure = str(error)
         else:
             self.failure = ""
@@ -146,7 +146,7 @@ class Provider:
             raise ProviderError(f"its discovery document is invalid: {detail['loc']}: {detail['msg']}") from None
 
         if not self.matches_issuer(discovery.issuer):
-            raise ProviderError(f"it calls itself {discovery.issuer[:200]!r}, but oidc_issuer is {self.issuer!r}")
+            raise ProviderError(f"it reports issuer {discovery.issuer[:200]!r}, but oidc_issuer is {self.issuer!r}")
         return discovery
 
     def _use(self, responses: dict[str, Any]) -> None:
@@ -164,14 +164,14 @@ class Provider:
             temporary_path.write_text(json.dumps(responses), "utf-8")
             temporary_path.replace(self._path)
         except OSError as error:
-            log.info("the provider's keys are not kept for the next start: %s", error)
+            log.info("cannot cache the provider's keys on disk: %s", error)
 
 
 async def _get(url: str) -> dict[str, Any]:
     """Fetch a JSON object from a URL. Raises ProviderError."""
     status, content = await request_json("GET", url)
     if status != 200:
-        raise ProviderError(f"{url} responds with status {status}")
+        raise ProviderError(f"{url} returned status {status}")
     return content
 
 
@@ -193,10 +193,10 @@ async def request_json(
                     break
                 body += chunk
     except (aiohttp.ClientError, OSError, ValueError) as error:
-        raise ProviderError(f"{url} does not respond: {str(error) or 'time limit exceeded'}") from None
+        raise ProviderError(f"{url} did not respond: {str(error) or 'timed out'}") from None
 
     with contextlib.suppress(ValueError, RecursionError):
         content = json.loads(body)
         if isinstance(content, dict):
             return response.status, content
-    raise ProviderError(f"{url} responds with status {response.status} and no JSON object")
+    raise ProviderError(f"{url} returned status {response.status} without a JSON object")

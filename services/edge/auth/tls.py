@@ -76,13 +76,13 @@ class Certificates:
             context = _load_ssl_context(self._files)
             configuration = _load_grpc_configuration(self._files)
         except (OSError, ssl.SSLError, ValueError) as error:
-            log.error("the old certificates stay in force: %s", error)
+            log.error("keeping the old certificates: %s", error)
             return
 
         context.sni_callback = self._on_http_handshake
         self._context = context
         self._configuration = configuration
-        log.info("the certificates were read again")
+        log.info("reloaded the certificates")
 
 
 def _load_ssl_context(files: TlsFiles) -> ssl.SSLContext:

@@ -196,7 +196,7 @@ def _verify(token: str, signer: _Signer) -> dict[str, Any]:
         except jwt.InvalidIssuerError as error:
             raise _invalid_token(f"its issuer (iss) is not {signer.issuer!r}") from error
         except jwt.MissingRequiredClaimError as error:
-            raise _invalid_token(f"it lacks the claim {error.claim!r}") from error
+            raise _invalid_token(f"it is missing the claim {error.claim!r}") from error
         except jwt.InvalidAlgorithmError as error:
             raise _invalid_token(f"its algorithm (alg) is not {' or '.join(signer.key.algorithms)}") from error
         except jwt.InvalidSignatureError as error:
@@ -207,9 +207,9 @@ def _parse_caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ..
     """Build a Caller from the claims. Raises Unauthenticated with a message that identifies the invalid claim."""
     subject = claims.get("sub")
     if subject is None:
-        raise _invalid_token("it lacks the claim 'sub'")
+        raise _invalid_token("it is missing the claim 'sub'")
     if not isinstance(subject, str) or not subject:
-        raise _invalid_token("its subject (sub) must be a string that is not empty")
+        raise _invalid_token("its subject (sub) must be a non-empty string")
 
     for path in role_claims:
         roles = parse_roles(claims, path)
@@ -217,7 +217,7 @@ def _parse_caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ..
             break
     else:
         path = role_claims[0]
-        raise _invalid_token(f"its claim {path!r} must name one of these roles: {', '.join(Role)}", role_claim=path)
+        raise _invalid_token(f"its claim {path!r} must have one of these roles: {', '.join(Role)}", role_claim=path)
 
     return Caller(
         role=roles[0],
@@ -236,13 +236,13 @@ def _validate_expiry(claims: dict[str, Any], max_lifetime_s: float) -> float:
     now_s = time.time()
     expires_s = _parse_time(claims, "exp")
     if expires_s is None:
-        raise _invalid_token("it lacks the claim 'exp'")
+        raise _invalid_token("it is missing the claim 'exp'")
     if now_s >= expires_s + LEEWAY_S:
         raise Unauthenticated("TOKEN_EXPIRED", "the token has expired: get a new one")
 
     begins_s = _parse_time(claims, "nbf")
     if begins_s is not None and now_s < begins_s - LEEWAY_S:
-        raise _invalid_token("it is not valid yet (nbf): compare the clocks")
+        raise _invalid_token("it is not valid yet (nbf): check for clock skew")
 
     # Accept a future issue time (RFC 7519, 4.1.6), so that requests keep working if this machine's clock is set back.
     issued_s = _parse_time(claims, "iat")
@@ -251,7 +251,7 @@ def _validate_expiry(claims: dict[str, Any], max_lifetime_s: float) -> float:
         start_s = min(start_s, issued_s)
     if expires_s - start_s > max_lifetime_s:
         raise _invalid_token(
-            f"its claim 'exp' is more than {max_lifetime_s:.0f} s after 'iat' or now: get a shorter token"
+            f"its claim 'exp' is more than {max_lifetime_s:.0f} s after 'iat' or now: get a shorter-lived token"
         )
 
     return expires_s

@@ -108,7 +108,7 @@ def _read_json(message_class: type[Message], data: bytes) -> Message:
         violations = parse(data.decode("utf-8-sig"), message)
     except (NotJson, UnicodeDecodeError) as error:
         reason = str(error).encode("ascii", "backslashreplace").decode("ascii")[:MAX_REASON_LENGTH]
-        text = f"the body is not JSON of {message.DESCRIPTOR.full_name}: {reason}"
+        text = f"the body is not JSON for {message.DESCRIPTOR.full_name}: {reason}"
         raise InvalidRequest(errors.invalid_argument([], text)) from None
 
     if violations:
@@ -142,7 +142,7 @@ def choose_encoding(request: web.Request, encodings: Mapping[str, Encoding]) -> 
     """Return the encoding for the request's content type. Raises HttpRefusal if the type is unsupported."""
     encoding = encodings.get(request.content_type)
     if encoding is None:
-        text = f"the header content-type must be {' or '.join(encodings)}"
+        text = f"the content-type header must be {' or '.join(encodings)}"
         raise HttpRefusal(415, grpc.StatusCode.UNKNOWN, "CONTENT_TYPE", text)
     return encoding
 

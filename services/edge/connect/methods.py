@@ -288,9 +288,7 @@ async def _refuse(request: web.Request) -> web.StreamResponse:
 def _require_certificate(handle: Handler) -> Handler:
     async def check_and_handle(request: web.Request) -> web.StreamResponse:
         if not request.get_extra_info("peercert"):
-            raise Unauthenticated(
-                "NO_CERTIFICATE", "this server needs a certificate of the client too (mutual TLS): send one"
-            )
+            raise Unauthenticated("NO_CERTIFICATE", "this server requires a client certificate (mutual TLS): send one")
         return await handle(request)
 
     return check_and_handle

@@ -71,9 +71,7 @@ class Trackers:
         key = request.match_info["key"]
         devices = self._admission.devices
         if devices is None or not key.startswith(TRACKER_KEY):
-            raise Unauthenticated(
-                "TOKEN_INVALID", "this is not the address of a tracker: copy it from the courier's page"
-            )
+            raise Unauthenticated("TOKEN_INVALID", "this is not a valid tracker URL: copy it from the courier's page")
 
         caller = await devices.verify_token(key)
         if self._admission.exceeds_capacity(METHOD, caller):

@@ -117,7 +117,7 @@ class StreamOutbox:
         if self.ended:
             return
         if len(self._queue) >= MAX_OUTBOX:
-            text = "the app does not read this stream: connect again with the resume token"
+            text = "the app is not reading this stream: reconnect with the resume token"
             self.fail(Exhausted("NOT_READ", text, RETRY_S))
             return
 

@@ -106,7 +106,7 @@ class _Endpoint:
     async def _serve_unary(self, caller: Caller, origin: Origin, data: bytes, context: Context) -> bytes:
         async with self._error_boundary(context):
             return await self._contract.respond(caller, origin, data, context.time_remaining())
-        raise AssertionError("a call that fails is aborted")
+        raise AssertionError("unreachable: the error boundary aborts failed calls")
 
     async def _serve_stream(
         self, caller: Caller, origin: Origin, data: bytes, context: Context

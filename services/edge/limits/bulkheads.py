@@ -136,7 +136,7 @@ class Bulkhead:
             count = self._width.per_caller
             raise self._refuse("bulkhead_per_caller", f"you have {count} such calls in progress: wait for them")
         if self._waiting >= self._width.waiting:
-            raise self._refuse("bulkhead", f"too many calls of this kind ({self._name}) wait: try again later")
+            raise self._refuse("bulkhead", f"too many calls of this kind ({self._name}) are queued: try again later")
 
         self._callers[principal] += 1
         try:

@@ -227,7 +227,7 @@ class Limits:
 
         retry_s = take_tokens(self._calls, caller.principal, self._cap_cost(cost))
         if retry_s:
-            text = f"more than {self.quotas.calls_per_second} calls a second: wait before the next one"
+            text = f"more than {self.quotas.calls_per_second} calls per second: wait before the next one"
             raise self._refuse("calls", "TOO_MANY_CALLS", text, retry_s)
 
     def charge_message(self, caller: Caller, cost: int) -> float:
@@ -244,7 +244,7 @@ class Limits:
         """Charge a request without a token to its address's rate limit. Raises Exhausted if the limit is exceeded."""
         retry_s = take_tokens(self._addresses, address, cost)
         if retry_s:
-            text = f"more than {REQUESTS_PER_SECOND} requests a second without a token: wait, or sign in"
+            text = f"more than {REQUESTS_PER_SECOND} requests per second without a token: wait, or sign in"
             raise self._refuse("requests", "TOO_MANY_CALLS", text, retry_s)
 
     def _cap_cost(self, cost: int) -> int:
@@ -275,7 +275,7 @@ class Limits:
         """
         retry_s = take_tokens(self._positions, courier_id, max(count, 1))
         if retry_s:
-            text = f"more than {self.quotas.pings_per_second} positions a second: send fewer"
+            text = f"more than {self.quotas.pings_per_second} positions per second: send fewer"
             raise self._refuse("pings", "TOO_MANY_PINGS", text, retry_s)
 
     def bulkhead_slot(self, bulkhead: str, caller: Caller) -> AbstractAsyncContextManager[Slot]:

@@ -81,17 +81,17 @@ def get_allowed_markets(
 
     if not caller.markets:
         if len(markets) > 1:
-            text = "this server has several markets: get a token that names yours in the claim 'markets'"
+            text = "this server has several markets: get a token that lists yours in the 'markets' claim"
             raise NotAllowed("NOT_YOUR_MARKET", f"{text} (gig token --market)")
         return markets
 
     own_markets = {market_id: markets[market_id] for market_id in caller.markets if market_id in markets}
     if not own_markets or (requested_id and requested_id not in caller.markets):
-        where = "any market of this server"
+        where = "any market on this server"
         if requested_id:
             where = f"the market {shorten_for_error(requested_id)!r}"
         raise NotAllowed(
-            "NOT_YOUR_MARKET", f"your token is not valid in {where}; it names {_format_markets(caller.markets)}"
+            "NOT_YOUR_MARKET", f"your token is not valid in {where}; it covers {_format_markets(caller.markets)}"
         )
     return own_markets
 
@@ -125,12 +125,12 @@ def choose_market(call: Call[Any], all_markets: Mapping[str, MarketEntry]) -> st
         return _choose_by_position(field, position.latitude, position.longitude, markets)
 
     if record_ids:
-        reason = f"no market has the id {shorten_for_error(record_ids[0])!r}"
+        reason = f"no market contains the ID {shorten_for_error(record_ids[0])!r}"
     elif field:
-        reason = "your token is valid in several markets, and an address does not choose one"
+        reason = "your token is valid in several markets, and the market cannot be inferred from an address"
     else:
         reason = "your token is valid in several markets"
-    raise _ambiguity_error(MARKET, f"{reason}: name one in the metadata", markets)
+    raise _ambiguity_error(MARKET, f"{reason}: specify one in the metadata", markets)
 
 
 def require_market(market_id: str, markets: Mapping[str, MarketEntry]) -> str:
@@ -150,14 +150,14 @@ def _choose_by_position(field: str, latitude: float, longitude: float, markets: 
 
     if market_ids:
         raise _ambiguity_error(
-            MARKET, "several markets accept jobs at this position: name one in the metadata", market_ids
+            MARKET, "several markets accept jobs at this position: specify one in the metadata", market_ids
         )
     if not entries:
-        raise _ambiguity_error(MARKET, "the service areas are not known yet: name a market in the metadata", markets)
+        raise _ambiguity_error(MARKET, "the service areas are not known yet: specify a market in the metadata", markets)
 
     nearest = _sort_by_distance(entries, latitude, longitude)[:MAX_LISTED_MARKETS]
     distances = ", ".join(f"{market_id} ({metres / 1000:.1f} km away)" for market_id, metres in nearest)
-    text = f"lies in no market's service area; the nearest are {distances}"
+    text = f"is outside every market's service area; the nearest are {distances}"
     raise InvalidField(field, text, "OUTSIDE_ALL_MARKETS")
 
 

@@ -76,7 +76,7 @@ class TileFile:
         except OSError as error:
             raise TileFileError(f"{path}: {error.strerror or error}") from error
         except (MagicNumberNotFound, SpecVersionUnsupported, ValueError, EOFError, IndexError, zlib.error) as error:
-            raise TileFileError(f"{path} is no PMTiles file of version 3: name a file that ends in .pmtiles") from error
+            raise TileFileError(f"{path} is not a PMTiles version 3 file: specify a .pmtiles file") from error
 
         self.compressed = self._header["tile_compression"] is Compression.GZIP
         self.schema = self._detect_schema(metadata)

@@ -193,7 +193,7 @@ class Redirects:
         try:
             status, content = await request_json("POST", discovery.token_endpoint or "", form, headers)
             if status >= 500 or status == 429:
-                raise ProviderError(f"its token endpoint responds with status {status}")
+                raise ProviderError(f"its token endpoint returned status {status}")
         except ProviderError as error:
             log.warning("oidc_issuer: %s", error)
             raise provider_unavailable_error() from None

@@ -129,7 +129,7 @@ def _get_devices(request: web.Request) -> Devices:
 def _refuse_key(caller: Caller) -> Caller:
     """Return the caller, or raise Unauthenticated if they used an API key, which cannot start a browser session."""
     if caller.is_key:
-        raise Unauthenticated("TOKEN_INVALID", "a key is for programs, and signs no browser in: ask for an invitation")
+        raise Unauthenticated("TOKEN_INVALID", "an API key cannot be used to sign in a browser: ask for an invitation")
     return caller
 
 

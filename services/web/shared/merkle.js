@@ -31,7 +31,7 @@ async function openNote(note, verifierKey) {
 /** Verify a signed checkpoint and return its `size` and `root`. Throws if it is invalid. */
 export async function openCheckpoint({ checkpoint, verifierKey }) {
   const [, origin, size, root] = /^(.+)\n([1-9]\d{0,14})\n(.{44})\n/.exec(await openNote(checkpoint, verifierKey));
-  if (!verifierKey.startsWith(`${origin}+`)) throw new Error("the checkpoint is of another log");
+  if (!verifierKey.startsWith(`${origin}+`)) throw new Error("the checkpoint is for another log");
   return { size: Number(size), root };
 }
 
@@ -62,7 +62,7 @@ export async function extendsTree(old, tree, proof = []) {
 
 /** Compute the root from a leaf and its RFC 9162 inclusion proof. Throws if the proof has the wrong length. */
 export async function rootWith(leaf, index, size, proof = []) {
-  if (index < 0 || index >= size || size > 1 !== proof.length > 0) throw new Error("the proof is of another leaf");
+  if (index < 0 || index >= size || size > 1 !== proof.length > 0) throw new Error("the proof is for another leaf");
   if (size === 1) return hash([0], leaf);
   const [left, sibling, rest] = [leftSize(size), proof.at(-1), proof.slice(0, -1)];
   return index < left

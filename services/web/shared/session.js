@@ -41,7 +41,7 @@ function currentViewer() {
     if (!session.sign_in_url || session.signed_out || (session.role && (session.expires_in_s ?? Infinity) > RENEW_S))
       return session;
     if ((await fetch("/session/renew", { method: "POST" })).ok) return read();
-    if (viewer.role && !session.role) throw new Error("the provider does not respond");
+    if (viewer.role && !session.role) throw new Error("the identity provider is not responding");
     return session;
   };
   return inTurn(renewed);

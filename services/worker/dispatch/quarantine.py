@@ -172,13 +172,13 @@ class Incident:
             advice = "ask the courier to go offline and online again"
         else:
             ((kind, item_id),) = self.item.deadlines
-            problem = f"The {kind.name.lower()} deadline of {item_id} does not take effect"
-            advice = "cancel its job or correct what the error names"
+            problem = f"The {kind.name.lower()} deadline of {item_id} cannot be processed"
+            advice = "cancel its job or fix the cause of the error"
 
         return item_id, (
-            f"{problem}: {self.cause}. All others are served. The market tries it again with growing pauses of up to "
-            f"{MAX_BACK_OFF_S / 60:.0f} min; it has failed {self.attempts} times. If it stays, {advice}. "
-            f"The server's log has incident {self.incident_id}."
+            f"{problem}: {self.cause}. Other items are not affected. The market retries it with a backoff of up to "
+            f"{MAX_BACK_OFF_S / 60:.0f} min; it has failed {self.attempts} times. If the problem persists, {advice}. "
+            f"See incident {self.incident_id} in the server log."
         )
 
 
@@ -197,9 +197,7 @@ class Quarantine:
             error_incident_id = self._failures.report(self._loop, error, stage)
             if item not in self.incidents:
                 self.incidents[item] = Incident(item=item, since_us=self._market_us())
-                log.error(
-                    "incident %s: an item is set aside after %s", self.incidents[item].incident_id, error_incident_id
-                )
+                log.error("incident %s: item quarantined after %s", self.incidents[item].incident_id, error_incident_id)
 
             incident = self.incidents[item]
             incident.cause = f"{type(error).__name__} while {stage}"
@@ -218,7 +216,7 @@ class Quarantine:
             self.incidents[item].back_off.begin(self._failures.wall_s())
 
         if search.undecided:
-            log.error("%s leaves out %d items that were not checked in time", self._loop.value, len(search.undecided))
+            log.error("%s skipped %d items that were not checked in time", self._loop.value, len(search.undecided))
         return NO_QUARANTINE.union(*search.failed, *search.undecided)
 
     def get_paused_items(self) -> QuarantinedItems:

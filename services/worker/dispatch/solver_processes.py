@@ -94,7 +94,7 @@ class SolverProcesses:
         Raise PluginError immediately if the matcher is not on the allowlist.
         """
         if matcher not in self._matchers:
-            raise PluginError(f"the matcher {matcher} of the policy is not among the server's --matchers")
+            raise PluginError(f"the policy's matcher {matcher} is not listed in the server's --matchers")
 
         self.warm_up()
         problem = replace(problem, stop_after_s=SAFETY_STOP * limit_s)
@@ -139,7 +139,7 @@ class SolverProcesses:
         except TimeoutError:
             raise PluginError(f"the matcher {matcher} took over {limit_s:g} s for {round_name}") from None
         except BrokenExecutor:
-            raise PluginError(f"the matcher {matcher} ended its process for {round_name}") from None
+            raise PluginError(f"the matcher {matcher} crashed while solving {round_name}") from None
 
     def _start_call(self, limit_s: float, work: Callable[..., T], *arguments: object) -> Future[T]:
         """Wait for a free process and run ``work`` in it. The process is released when the call finishes."""

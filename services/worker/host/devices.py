@@ -29,9 +29,9 @@ def check_recent_sign_in(caller: Caller) -> None:
     """Raise Unauthenticated unless the caller signed in within RECENT_SIGN_IN_S. Renewing a token does not count."""
     if abs(wall_us() / SECOND - caller.signed_in_s) > RECENT_SIGN_IN_S:
         text = (
-            f"this needs a sign-in within the last {RECENT_SIGN_IN_S // 60} minutes: "
+            f"you must have signed in within the last {RECENT_SIGN_IN_S // 60} minutes: "
             f"sign in again at your identity provider, "
-            "ask an operator for a new invitation, or get a new token; then repeat the call"
+            "ask an operator for a new invitation, or get a new token; then retry the request"
         )
         raise Unauthenticated("SIGN_IN_AGAIN", text)
 

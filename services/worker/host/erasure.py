@@ -61,7 +61,7 @@ class ErasureGuard:
         if isinstance(request, commands.InvitePerson | commands.SignOut) and request.person_id in self.people:
             actor = request.person_id  # the event would contain their ID
         if actor in self.people and not isinstance(request, commands.ErasePerson):
-            text = "this person is being erased: commands are refused until the erasure ends"
+            text = "this person is being erased: commands are rejected until the erasure is complete"
             raise WrongState("BEING_ERASED", text)
 
     @asynccontextmanager

@@ -61,7 +61,7 @@ class StallTimer:
 def _stalled_error() -> MarketUnavailable:
     text = (
         "the event log cannot be written now; try again. "
-        "The call may still take effect, and it is safe to repeat it with the same request_id"
+        "The call may still take effect, and it is safe to retry with the same request_id"
     )
     return MarketUnavailable("LOG_STALLED", text, carried_out="maybe")
 

@@ -374,7 +374,7 @@ class MarketRuntime:
         name = type(command.request).__name__.removesuffix("Request")
         raise MarketUnavailable(
             "SET_ASIDE",
-            f"your last {name} could not be applied (incident {incident}); the next one is accepted in {left_s:.1f} s",
+            f"your last {name} could not be applied (incident {incident}); try again in {left_s:.1f} s",
             incident=incident,
             retry_after_s=f"{left_s:.1f}",
         )

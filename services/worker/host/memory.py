@@ -119,7 +119,7 @@ class Readings:
         try:
             measures.advance_to(self._clock.now() if idle else measures.records.now_us, courier_ids)
         except Exception as error:  # stale measures are better than none
-            self._failures.report(Loop.MEASURES, error, "bringing the measures up to now")
+            self._failures.report(Loop.MEASURES, error, "advancing the measures to the current time")
 
     def forget(self) -> None:
         """Discard the cached reading, because it may refer to a person who has been erased."""

@@ -39,7 +39,7 @@ async def _pause_after(error: Exception) -> None:
     """Log a database error and wait before retrying."""
     if _is_cancelled():
         raise asyncio.CancelledError from error
-    log.warning("the projections wait for the database: %s", redact_error(error))
+    log.warning("the projections are waiting for the database: %s", redact_error(error))
     await asyncio.sleep(RETRY_S)
 
 
@@ -148,7 +148,7 @@ class Projector:
     async def _catch_up(self, backlog: Backlog) -> None:
         """Project the backlog events that are still missing, retrying if the log cannot be read."""
         while self._sequence < backlog.last:
-            log.info("the tables catch up from event %d to %d; calls that read them wait", self._sequence, backlog.last)
+            log.info("projections catching up from event %d to %d; queries will wait", self._sequence, backlog.last)
             batch = []
             try:
                 async for applied in backlog.replay(self._sequence, backlog.last):

@@ -121,7 +121,7 @@ class Pushes:
         try:
             await asyncio.to_thread(_build_message, new, Alert.TEST, self._market().derive_key(VAPID))
         except ValueError:
-            raise InvalidField("subscription", "needs valid URLs, and a point of P-256 in p256dh") from None
+            raise InvalidField("subscription", "must have valid URLs and a P-256 public key in p256dh") from None
         url = URL(subscription.endpoint)
         if not self._allow_private and (url.scheme != "https" or await find_private_address(str(url.raw_host))):
             raise InvalidField("subscription.endpoint", "must be an https URL outside private networks")
@@ -165,7 +165,7 @@ class Pushes:
 
     def _start(self, courier_id: str, work: Callable[[], Awaitable[None]]) -> None:
         if len(self._tasks) >= MAX_SENDING or countOf(self._tasks.values(), courier_id) >= MAX_SENDING_PER_COURIER:
-            log.warning("a push message was dropped: too many wait for their push service")
+            log.warning("a push message was dropped: too many messages are in flight")
             return
 
         task = asyncio.create_task(_run_and_log_failure(work))
@@ -190,7 +190,7 @@ class Pushes:
             await self.replace(courier_id, lambda other: other.subscription == record.subscription)
         if not HTTPStatus.OK <= status < HTTPStatus.MULTIPLE_CHOICES:
             log.warning(
-                "the push service %s did not take a message: %s", get_push_host(record), status or "no response"
+                "the push service %s did not accept a message: %s", get_push_host(record), status or "no response"
             )
 
     async def _post(self, url: str, body: bytes, headers: dict[str, str]) -> int:
@@ -225,4 +225,4 @@ async def _run_and_log_failure(work: Callable[[], Awaitable[None]]) -> None:
     try:
         await work()
     except Exception as error:  # nothing awaits this task
-        log.warning("work on a push subscription failed: %s", redact_error(error))
+        log.warning("a push notification task failed: %s", redact_error(error))

@@ -39,7 +39,7 @@ class StoredAudit(PeriodicTask):
             body = await self._reader.database.fetchval(query("audit_summary"), self._reader.market_id)
             self.summary = None if body is None else _upgrade(AuditSummary.FromString(body))
         except (DecodeError, *DATABASE_ERRORS) as error:
-            log.warning("cannot read the audit result, and will try again: %s", redact_error(error))
+            log.warning("failed to read the audit result, will retry: %s", redact_error(error))
 
 
 def _upgrade(stored: AuditSummary) -> AuditSummary:

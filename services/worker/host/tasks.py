@@ -45,7 +45,7 @@ class Supervision:
         if isinstance(failure, DispatchError | EmbeddedPostgresError):
             raise failure
         if failure is not None:
-            text = f"An unexpected error ended the market ({type(failure).__name__}); the log above says where"
+            text = f"An unexpected error stopped the market ({type(failure).__name__}); see the log above for details"
             raise MarketLost(text) from None
 
     def cancel(self) -> None:

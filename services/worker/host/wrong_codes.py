@@ -46,7 +46,7 @@ class WrongCodes:
         if len(earlier_s) >= MAX_WRONG_CODES_PER_MINUTE:
             text = (
                 f"{MAX_WRONG_CODES_PER_MINUTE} wrong codes within a minute: "
-                f"ask for the code again, and wait before you send it"
+                f"ask for the code again, and wait before retrying"
             )
             raise Exhausted("TOO_MANY_CODES", text, earlier_s[0] + MINUTE_S - now_s)
 

@@ -86,7 +86,7 @@ class AccessService:
         else:
             role = Role.CLIENT
         if role not in call.caller.roles:
-            text = f"only a {role} can make this key: check for_tracker and for_witness"
+            text = f"only a {role} can create this key: check for_tracker and for_witness"
             raise NotAllowed("NOT_YOUR_ROLE", text, method=call.method)
 
         creation = commands.CreateKey(
@@ -143,4 +143,4 @@ def _check_own_key(market: Market, call: Call[access_pb.SignOutRequest]) -> None
         if device.kind in KEY_KINDS
     ]
     if call.request.device_id not in key_ids and market.find_subject(build_request_key(call)) is None:
-        raise NotFound("key", call.request.device_id, "device_id must name one of your keys: list your devices")
+        raise NotFound("key", call.request.device_id, "device_id must be the ID of one of your keys: list your devices")

@@ -75,7 +75,7 @@ class Addresses:
         client_id = request.client_id or own_id
         if client_id != own_id:
             if Role.OPERATOR not in caller.roles:
-                raise NotAllowed("NOT_YOURS", "these are the recipients of another person", method=call.method)
+                raise NotAllowed("NOT_YOURS", "these recipients belong to another client", method=call.method)
             call.caller = replace(caller, role=Role.OPERATOR)  # so that the access is logged
         call.report(client_id)
 

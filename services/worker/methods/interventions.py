@@ -175,11 +175,11 @@ def select_items(market: Market, request: operations_pb.InterveneRequest) -> lis
 
     if is_set["courier_ids"]:
         if not about_couriers:
-            raise InvalidField("courier_ids", "is not for this kind: set job_ids or selection")
+            raise InvalidField("courier_ids", "is not supported for this kind: set job_ids or selection")
         return list(request.courier_ids)
 
     if is_set["selection"] and request.kind == REFUND:
-        raise InvalidField("selection", "has only jobs that have not ended, which cannot be refunded: set job_ids")
+        raise InvalidField("selection", "only matches unfinished jobs, which cannot be refunded: set job_ids")
     job_ids = list(request.job_ids) or select_jobs(market, request.selection)
     if not about_couriers:
         return job_ids
@@ -188,7 +188,7 @@ def select_items(market: Market, request: operations_pb.InterveneRequest) -> lis
     courier_ids = list(dict.fromkeys(job.courier_id for job in jobs if job is not None and job.courier_id))
     # The selection would still match these couriers afterwards, so a second request would pay or notify them again.
     if len(courier_ids) > MAX_ITEMS:
-        text = f"has {len(courier_ids)} couriers, and a call takes {MAX_ITEMS}: narrow it, or set courier_ids"
+        text = f"matches {len(courier_ids)} couriers, but the limit is {MAX_ITEMS}: narrow it, or set courier_ids"
         raise InvalidField("selection", text)
     return courier_ids
 
@@ -201,7 +201,7 @@ def _refuse_jobs_without_courier(
         return []
 
     jobs = {job_id: queries.jobs(market).get(job_id) for job_id in request.job_ids}
-    text = "this job is unknown, has ended long ago, or has no courier: name the courier in courier_ids"
+    text = "this job is unknown, ended long ago, or has no courier: specify the courier in courier_ids"
     error = WrongState("NO_COURIER", text)
     return [_build_refusal(job_id, error) for job_id, job in jobs.items() if job is None or not job.courier_id]
 

@@ -136,7 +136,7 @@ class LogService:
         """Seal events up to the end of the log, and return whether that succeeded."""
         try:
             while await self._process.run(stored.seal_in_process, self._dsn, self._runtime.market_id):
-                log.info("sealing the log of market %r: more events follow", self._runtime.market_id)
+                log.info("sealing the log of market %r: more events remain", self._runtime.market_id)
         except Exception as error:  # no request may be left to receive the error, and the market must keep running
             log.error("the log of market %r could not be sealed: %s", self._runtime.market_id, redact_error(error))
             return False

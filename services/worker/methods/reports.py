@@ -68,9 +68,9 @@ def _parse_request(call: Call[transparency_pb.GetReportRequest], zone: tzinfo, l
     kind = ReportKind(value_name(transparency_pb.ReportKind, call.request.kind))
 
     if call.caller.role == Role.COURIER and kind is not ReportKind.NOTICE:
-        raise NotAllowed("NOT_YOURS", "couriers read only the notice: ask a representative", method=call.method)
+        raise NotAllowed("NOT_YOURS", "couriers can only read the notice: ask a representative", method=call.method)
     if call.caller.role == Role.COURIER and (first or last):
-        raise InvalidField("first_month" if first else "last_month", "must be empty: couriers get the present notice")
+        raise InvalidField("first_month" if first else "last_month", "must be empty: couriers get the current notice")
     if last and last < first:
         raise InvalidField("last_month", f"{last} is before first_month {first}")
 

@@ -65,7 +65,7 @@ async def find_conflicts(runtime: MarketRuntime, reviewer_id: str, review_id: st
     """
     if await runtime.find_erased([reviewer_id]):
         text = (
-            "you have erased your data, so the market cannot know which reviews concern you: "
+            "you have erased your data, so the market cannot check for conflicts of interest: "
             "ask the operator to let another reviewer decide"
         )
         raise NotYours("DATA_ERASED", text)

@@ -94,7 +94,7 @@ async def carry_out(parts: ErasureParts, dsn: str, person_id: str, pseudonym: st
         try:
             return await _carry_out_rest(parts, dsn, person_id, pseudonym)
         except (MarketUnavailable, BrokenExecutor, *DATABASE_ERRORS) as error:
-            log.warning("an erasure was interrupted and continues: %s", redact_error(error))
+            log.warning("an erasure was interrupted and will be retried: %s", redact_error(error))
             await asyncio.sleep(STEP_RETRY_S)
 
 
@@ -228,7 +228,7 @@ class Erasures:
         else:
             is_same_erasure = request_key == current.request or (pseudonym and pseudonym == current.pseudonym)
             if not is_same_erasure and not current.was_postponed:
-                raise WrongState("BEING_ERASED", "the data of this person is being erased already")
+                raise WrongState("BEING_ERASED", "this person's data is already being erased")
 
         try:
             # The erasure continues even if the caller cancels the request.

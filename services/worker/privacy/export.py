@@ -334,7 +334,7 @@ async def read_trail(pool: asyncpg.Pool, market_id: str, trail: CourierTrail, la
         policy_pb.Policy(currency_code=currency_code).SerializeToString(),
     )
 
-    report = log_progress(log, "an export reads the log")
+    report = log_progress(log, "reading the log for an export")
     for after in range(0, last, EVENTS_PER_QUERY):
         until = min(after + EVENTS_PER_QUERY, last)
         rows = await pool.fetch(query("read_of_courier"), market_id, after, until, *marks)

@@ -152,7 +152,7 @@ class LogRewriting:
         # The number of rewritten events, and the records that they affect.
         self._event_count = 0
         self._touched = TouchedRecords()
-        self._report = log_progress(log, "an erasure searches the log")
+        self._report = log_progress(log, "searching the log for an erasure")
 
     async def run(self) -> int:
         """Erase the person, and return the number of rewritten events."""

@@ -44,7 +44,7 @@ class Retention(PeriodicTask):
             )
             log.info("retention: %s", ", ".join(f"{count} events {stage}" for stage, count in counts.items()))
         except (MarketUnavailable, BrokenExecutor, *DATABASE_ERRORS) as error:
-            log.warning("retention was interrupted and continues the next time: %s", redact_error(error))
+            log.warning("retention was interrupted and will resume on the next run: %s", redact_error(error))
 
 
 def retain_in_process(dsn: str, market_id: str, privacy: bytes, now_us: int, numbers: dict[str, int]) -> dict[str, int]:

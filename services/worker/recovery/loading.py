@@ -192,7 +192,7 @@ class Loader:
         if measures is not None:
             return measures
 
-        log.warning("the snapshot has no usable measures: computing them from %d events", market.sequence)
+        log.warning("the snapshot has no usable measures: recomputing them from %d events", market.sequence)
         measures = await self._compute_measures(reader, market.sequence)
         if reader is self.database.store:
             await self.save_snapshot(market, measures)

@@ -80,7 +80,7 @@ class Recovery:
             self._memory().writer.give_up(error)
         except DATABASE_ERRORS as error:
             if report:
-                log.warning("cannot check who serves market %r (%s). Trying again", market_id, redact_error(error))
+                log.warning("cannot verify the lock on market %r (%s); retrying", market_id, redact_error(error))
             return False
         return True
 
@@ -103,7 +103,7 @@ class Recovery:
                 raise
             except MarketUnavailable as error:
                 self._readiness.close()
-                log.error("%s: loading the market from its log", error)
+                log.error("%s: reloading the market from the event log", error)
             except Exception as error:
                 self._readiness.close()
                 self._failures.report(Loop.LOG, error, "writing the log")
@@ -127,7 +127,7 @@ class Recovery:
             except MarketHeld as error:
                 raise StaleWriter(self._database.store.market_id) from error
             except DATABASE_ERRORS as error:
-                log.warning("the log cannot be read yet: %s", redact_error(error))
+                log.warning("cannot read the event log, retrying: %s", redact_error(error))
                 await asyncio.sleep(RETRY_S)
             else:
                 self._readiness.open()

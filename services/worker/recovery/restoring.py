@@ -121,7 +121,7 @@ def _check_writable(rows: Rows) -> None:
         for row in table:
             for value in row:
                 if (isinstance(value, str) and "\0" in value) or (isinstance(value, int) and abs(value) >= INT64):
-                    raise ValueError("a value that no table can hold")
+                    raise ValueError("a value cannot be stored in the projections")
 
     smallints = (
         *(job.state for job in rows.jobs.values()),
@@ -132,4 +132,4 @@ def _check_writable(rows: Rows) -> None:
         *(outcome for *_, outcome in rows.opinions),
     )
     if any(not -INT16 <= number < INT16 for number in smallints):
-        raise ValueError("an enum value that no table can hold")
+        raise ValueError("an enum value is out of range for the projections")

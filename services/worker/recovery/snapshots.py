@@ -109,7 +109,7 @@ async def restore_latest(store: LogReader, before: int = FROM_THE_END) -> tuple[
             raise
         except Exception as error:  # damaged bytes can raise any exception
             name = type(error).__name__
-            log.warning("The snapshot at event %d is damaged (%s): reading more of the log instead", sequence, name)
+            log.warning("The snapshot at event %d is damaged (%s): replaying more events instead", sequence, name)
 
     return Market.new(), None
 

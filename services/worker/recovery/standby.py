@@ -84,7 +84,7 @@ class Standby:
 
         text = describe_failure(error) if is_damaged else redact_error(error)
         if text != self._last_report:
-            log.error("market %s cannot be followed; its log will be loaded again: %s", self.market_id, text)
+            log.error("the standby for market %s failed and will be reloaded: %s", self.market_id, text)
             self._last_report = text
 
 
@@ -141,7 +141,7 @@ class Following:
                 news_by_market = await self._read_news(copies)
             except DATABASE_ERRORS as error:
                 if not failed:
-                    log.warning("cannot read the logs of other processes: %s", redact_error(error))
+                    log.warning("cannot poll the event logs of standby markets: %s", redact_error(error))
                 failed = True
                 news_by_market = {}
             else:

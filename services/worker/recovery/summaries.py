@@ -88,4 +88,4 @@ class Summaries(PeriodicTask):
                 epoch = runtime.database.store.epoch
                 self._sequence = await self._process.run(extend_in_process, self._dsn, runtime.market_id, epoch)
             except (BrokenExecutor, *DATABASE_ERRORS) as error:
-                log.warning("cannot summarise the log, and will try again: %s", redact_error(error))
+                log.warning("cannot update the log summaries, will retry: %s", redact_error(error))

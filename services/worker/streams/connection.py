@@ -204,7 +204,7 @@ class Connection:
         runtime = self._runtime
         number = message.number
         if not queries.accepts_positions(runtime.market, self._courier_id):
-            text = "the courier is offline: go online before you send locations, and send none during a break"
+            text = "the courier is offline: go online before sending locations, and do not send any during a break"
             status = errors.with_reason(grpc.StatusCode.FAILED_PRECONDITION, "COURIER_OFFLINE", text)
             self._send_refusal(courier_pb.Refusal(number=number, status=status))
             return
@@ -222,7 +222,7 @@ class Connection:
     def _refuse_positions(self, number: int, refusal: BatchRefusal) -> None:
         text = "the batch has invalid fields"
         if refusal.accepted:
-            text = f"{refusal.accepted} positions of the batch were accepted, the others have invalid fields"
+            text = f"{refusal.accepted} positions in the batch were accepted; the rest have invalid fields"
 
         self._send_refusal(
             courier_pb.Refusal(

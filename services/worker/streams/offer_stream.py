@@ -53,7 +53,7 @@ class _Messages:
 
     def send(self, message: courier_pb.ConnectResponse) -> None:
         if len(self._waiting) >= MAX_WAITING:
-            self.end(Exhausted("NOT_READ", "the app does not read this stream: call WatchOffers again", RETRY_S))
+            self.end(Exhausted("NOT_READ", "the app is not reading this stream: call WatchOffers again", RETRY_S))
         elif not self._ended:
             self._waiting.append(message)
             self._changed.set()

@@ -84,7 +84,7 @@ class Publication:
             for alert, until_us in choose_alerts(messages, is_employed=is_employed).items():
                 self._pushes.send(courier_id, alert, until_us)
         except Exception as error:
-            self._failures.report(Loop.SESSIONS, error, "making the alerts of a courier")
+            self._failures.report(Loop.SESSIONS, error, "building a courier's push alerts")
 
     def _send_to_streams(self, applied: AppliedEvent, to_push: dict[str, list[SentMessage]]) -> None:
         """Send an event's messages to couriers' streams, and add those that may need a push alert to ``to_push``."""
@@ -93,7 +93,7 @@ class Publication:
                 if courier_id in self._pushes.records:
                     to_push.setdefault(courier_id, []).append((applied, message))
         except Exception as error:
-            self._failures.report(Loop.SESSIONS, error, "making the messages of a courier")
+            self._failures.report(Loop.SESSIONS, error, "building a courier's messages")
             # End the affected streams, so that the apps reconnect and fetch their state instead of missing an update.
             for get_person_id in _PERSON_GETTERS:
                 with suppress(AttributeError):  # the event has no such field

@@ -143,7 +143,7 @@ class Takeovers:
 
 # Sent to the phone that has just taken over.
 OTHER_PHONE = courier_pb.Notice(
-    text="Another phone was connected for you and has been disconnected. If you do not know it, change your password.",
+    text="Another phone was using your account and has been disconnected. If it isn't yours, change your password.",
     device=courier_pb.DeviceNotice(trouble=courier_pb.DEVICE_TROUBLE_OTHER_PHONE),
 )
 
@@ -203,8 +203,8 @@ class AppStream:
     def take_over(self, retry_s: float) -> None:
         """End the stream because another connection is taking over. The app may reconnect after ``retry_s`` seconds."""
         text = (
-            "another connection of this courier has taken over; only one can be open: "
-            f"connect again in {retry_s:.0f} s at the earliest, and only if the courier asks for it"
+            "another connection has taken over, and a courier can only have one: "
+            f"wait at least {retry_s:.0f} s, and reconnect only if the courier asks to"
         )
         self._outbox.end(TakenOver(text, retry_s))
 
@@ -396,7 +396,7 @@ class Sessions:
         streak = takeovers.by_same if same_session else takeovers.by_other
         if wait_s := streak.wait_s(now_s):
             self.kept_off += 1
-            text = f"another connection of this courier is open: connect again in {wait_s:.0f} s to take over from it"
+            text = f"this courier has another connection open: reconnect in {wait_s:.0f} s to take over from it"
             raise TakenOver(text, wait_s)
 
         streak.add(now_s)

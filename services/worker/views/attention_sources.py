@@ -134,7 +134,7 @@ class FiringAlerts:
             self._is_failing = False
         except Exception as error:  # an external server can return anything, which must not break the rest of the list
             if not self._is_failing:
-                log.warning("the alerts of Prometheus cannot be read: %s", redact_error(error))
+                log.warning("cannot fetch alerts from Prometheus: %s", redact_error(error))
             self._is_failing = True
             self._items = ()
         finally:

@@ -32,7 +32,7 @@ ALL_STATES = frozenset(job_pb.JobState.values()) - {job_pb.JOB_STATE_UNSPECIFIED
 def check_zone(zones: ZoneSet, name: str) -> None:
     """Raise InvalidField if ``name`` is set but does not match any zone."""
     if name and all(zone.name != name for zone in zones.zones):
-        raise InvalidField("filter.zone", f"there is no zone {name!r}: GetZones returns all of them")
+        raise InvalidField("filter.zone", f"there is no zone {name!r}: call GetZones to list the zones")
 
 
 class JobFilter:

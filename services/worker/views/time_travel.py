@@ -57,11 +57,11 @@ class PastOverviews:
         try:
             result = await self._process.run(compute_past_overview, self._dsn, market_id, time_s)
         except (BrokenExecutor, TimeoutError) as error:
-            text = "this moment could not be computed: try again, or choose a later one"
+            text = "cannot reconstruct the market at this time: try again, or choose a later time"
             raise MarketUnavailable("PAST_FAILED", text) from error
 
         if result is None:
-            raise NotFound("moment", f"{time_s:g}", "the market had not begun at this time: choose a later one")
+            raise NotFound("moment", f"{time_s:g}", "the market had not opened yet: choose a later time")
         return result
 
 

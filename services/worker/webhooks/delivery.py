@@ -104,7 +104,7 @@ class Delivery(ABC):
             failed_id = "" if response.is_accepted else message_id
             await self._pool.execute(query("note_webhook_result"), self._id, response.failure, failed_id, paused)
         if attempts.failed == 1 and not self.failure:
-            log.warning("A webhook of market %s fails (%s): see `gig webhooks list`", self._runtime.market_id, response)
+            log.warning("Webhook failed in market %s (%s): see `gig webhooks list`", self._runtime.market_id, response)
 
         self.failure = response.failure
         self.paused = paused

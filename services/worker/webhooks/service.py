@@ -219,9 +219,9 @@ def _validate_request(request: webhook_pb.SetWebhookRequest) -> None:
 
     for kind in request.kinds:
         if request.client_id:
-            raise InvalidField("kinds", "must be empty for the webhook of a client")
+            raise InvalidField("kinds", "must be empty for a client's webhook")
         if kind not in EVENT_KINDS:
-            raise InvalidField("kinds", f"there is no kind of event {kind!r}; choose from {', '.join(EVENT_KINDS)}")
+            raise InvalidField("kinds", f"unknown event kind {kind!r}; choose from {', '.join(EVENT_KINDS)}")
 
     try:
         url = URL(request.url)
@@ -229,4 +229,4 @@ def _validate_request(request: webhook_pb.SetWebhookRequest) -> None:
     except (ValueError, IndexError):  # yarl raises IndexError for brackets without a host
         is_valid = False
     if not is_valid:
-        raise InvalidField("url", "must begin with https:// or http:// and name a host")
+        raise InvalidField("url", "must start with https:// or http:// and include a host")

@@ -30,13 +30,13 @@ def test_a_complete_table_is_returned_unchanged() -> None:
 @pytest.mark.parametrize(
     ("needed", "without", "sentence"),
     [
-        ("abc", (), "The table of letters has no entry for: c; add one, or list the key among those that need none."),
+        ("abc", (), "The table of letters has no entry for: c; add one, or list the key as exempt."),
         ("a", (), "The table of letters has keys that do not exist: b; remove them, or correct their spelling."),
         ("ab", "d", "The table of letters has keys that do not exist: d; remove them, or correct their spelling."),
         (
             "ab",
             "b",
-            "The table of letters has entries for keys that need none: b; remove one of the two.",
+            "The table of letters has entries for exempt keys: b; remove the entry or the exemption.",
         ),
     ],
 )

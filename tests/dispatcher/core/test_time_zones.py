@@ -81,5 +81,5 @@ def test_logged_rules_reach_other_processes_and_damaged_ones_are_refused() -> No
     zone = pickle.loads(pickle.dumps(load_logged_zone("Europe/Paris", rules)))
     assert (zone.key, datetime(2024, 1, 1, tzinfo=zone).utcoffset()) == ("Europe/Paris", timedelta(minutes=345))
     for damaged in (rules[:-1], rules[1:], zlib.compress(zlib.decompress(rules)[:-1])):
-        with pytest.raises(ValueError, match="damaged"):
+        with pytest.raises(ValueError, match="corrupt"):
             load_logged_zone("Asia/Kathmandu", damaged)

@@ -362,7 +362,7 @@ def test_error_messages_name_the_full_path() -> None:
         "spec.kind": "must be one of JOB_KIND_RIDE, JOB_KIND_DELIVERY",
         "spec.pickup.position.latitude": "must be from -90 to 90",
         "spec.pickup.label": "must be at most 200 characters",
-        "spec.skills": "must not hold the same item twice",
+        "spec.skills": "must not contain duplicate items",
         "spec.skills[1]": "must be 1 to 40 of the characters a-z, 0-9 and _",
         "spec.load.persons": "must be at most 100",
         "spec.dropoff": "is required",
@@ -388,7 +388,7 @@ def test_columns_of_positions_are_left_to_their_reader() -> None:
     assert find_message_violations(courier_pb.ConnectRequest(number=1, locations=batch)) == []
     batch.latitudes.extend([1.0] * 999)
     message = courier_pb.ConnectRequest(number=1, locations=batch)
-    assert dict(find_message_violations(message)) == {"locations.latitudes": "must hold at most 1000 items, not 1001"}
+    assert dict(find_message_violations(message)) == {"locations.latitudes": "must have at most 1000 items, not 1001"}
     assert len(message.locations.latitudes) == 1001
 
 

@@ -82,7 +82,7 @@ async def tamper(store: LogStore, table: str, place: int, statement: str) -> str
     rows = await store.pool.fetch(f"SELECT ctid::text AS id, * FROM {table} ORDER BY sequence, {KEYS[table]}")
     row = rows[place % len(rows)]
     await store.pool.execute(statement.replace("chosen", f"ctid = '{row['id']}'"))
-    return f"event {row['sequence']}: the table {table} has %s rows of {row[PERSON_COLUMNS[table]]!r}"
+    return f"event {row['sequence']}: table {table} has %s rows for {row[PERSON_COLUMNS[table]]!r}"
 
 
 @pytest.mark.parametrize("table", PERSON_COLUMNS)
@@ -116,7 +116,7 @@ async def test_a_mark_after_the_end_of_the_log_is_a_fault(store: LogStore) -> No
     """The server would write no rows for the next events."""
     await reset(store)
     await store.pool.execute("UPDATE projection SET sequence = 5000")
-    assert await table_faults(store) == ["the tables end at event 5000, which is not on the log"]
+    assert await table_faults(store) == ["the tables end at event 5000, which is not in the log"]
 
 
 async def test_tables_that_lag_and_then_advance_during_the_check_have_no_fault(store: LogStore, monkeypatch) -> None:

@@ -104,4 +104,4 @@ def test_it_finds_reservations_that_overlap() -> None:
     log = [copy_message(event) for event in harness.log]
     next(event for event in log if event.job_placed.job.job_id == "b").job_placed.job.trip_duration.seconds = 4000
     (found,) = violations(log)
-    assert found.endswith("courier bo has reserved the jobs b and c, which overlap")
+    assert found.endswith("courier bo has reserved overlapping jobs b and c")

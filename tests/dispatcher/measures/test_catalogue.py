@@ -24,7 +24,7 @@ def test_each_slug_and_number_is_unique_and_each_family_has_measures() -> None:
 @pytest.mark.parametrize(("slug", "number"), [("take_rate", 1000), ("new", 9)])
 def test_a_second_declaration_of_a_slug_or_number_is_refused(slug: str, number: int) -> None:
     free = max(one.number for one in CATALOGUE) + 1
-    with pytest.raises(ValueError, match=f"the slug or number of 'take_rate'; the next number is {free}"):
+    with pytest.raises(ValueError, match=f"the slug or number of 'take_rate'; the next free number is {free}"):
         measure(slug, number=number, family=Family.AUTOMATION, name="", unit=Unit.COUNT, formula="", source="")
 
 

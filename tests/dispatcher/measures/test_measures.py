@@ -40,7 +40,7 @@ def test_a_snapshot_of_another_version_is_refused(monkeypatch) -> None:
     assert Measures.from_json(text).to_json() == text
     monkeypatch.setattr(measures, "VERSION", measures.VERSION + 1)
     for other in (text, '{"form":1,"sequence":3}', "{}", ""):
-        with pytest.raises(ValueError, match="another form"):
+        with pytest.raises(ValueError, match="incompatible measures snapshot format"):
             Measures.from_json(other)
 
 

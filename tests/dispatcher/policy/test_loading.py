@@ -34,7 +34,7 @@ def test_every_preset_is_a_valid_policy(name: str) -> None:
         (('batch_window = "2s"', "batch_window = 2"), "batch_window"),
         (("max_reach", "max_reech"), "matching.max_reech: is not a field of MatchingPolicy; did you mean max_reach?"),
         (('currency_code = "USD"', 'currency_code = "dollars"'), "currency_code"),
-        (('currency_code = "USD"', 'currency_code = "ZZZ"'), "currency_code: ZZZ is not a currency of ISO 4217"),
+        (('currency_code = "USD"', 'currency_code = "ZZZ"'), "currency_code: ZZZ is not an ISO 4217 currency code"),
         (("speeds_mps = [5.5]", "speeds_mps = [5.5, 6.0]"), "speeds_mps"),
         (("[matching]", "[matching"), "plain.toml"),
         (("tax_basis_points = 887", f"tax_basis_points = {'9' * 5000}"), "plain.toml"),

@@ -154,13 +154,13 @@ def test_the_notice_says_when_each_pay_applies() -> None:
     ("fares", "error"),
     [
         ([NIGHT], r"fares\[0\]: has hours or days: add a tariff"),
-        ([RIDE, NIGHT], r"fares\[1\].kind: is that of fares\[0\], which always applies"),
+        ([RIDE, NIGHT], r"fares\[1\].kind: matches fares\[0\], which always applies"),
         ([NIGHT, NIGHT, RIDE], r"fares\[1\]: must not have the same kind, name"),
         ([NIGHT | {"name": ""}, RIDE], r"fares\[0\].name: is required"),
         ([NIGHT | {"from_hour": "10pm"}, RIDE], r"fares\[0\].from_hour: must be a time"),
         ([NIGHT | {"until_hour": "6:00"}, RIDE], r"fares\[0\].until_hour: must be a time"),
         ([NIGHT | {"until_hour": "22:00"}, RIDE], r"fares\[0\].until_hour: must differ"),
-        ([NIGHT | {"holidays": ["2027-02-30"]}, RIDE], r"fares\[0\].holidays\[0\]: must be a day"),
+        ([NIGHT | {"holidays": ["2027-02-30"]}, RIDE], r"fares\[0\].holidays\[0\]: must be a date"),
     ],
 )
 def test_tariffs_without_one_clear_meaning_are_refused(fares: list[Row], error: str) -> None:

@@ -114,14 +114,14 @@ def test_a_process_opens_a_network_once_for_all_rounds(tmp_path) -> None:
 @pytest.mark.parametrize("wrong", ["", "cty", "city.roads", "city.osm.pbf"])
 def test_the_error_for_a_wrong_path_names_the_networks_nearby(tmp_path, wrong) -> None:
     StreetMap().grid(2).prepared(tmp_path)
-    with pytest.raises(RoadsError, match=r"give a prepared one \(.*/city\)"):
+    with pytest.raises(RoadsError, match=r"use an existing one \(.*/city\)"):
         RoadTable(tmp_path / wrong)
 
 
 @pytest.mark.parametrize(
     ("file", "reason"),
     [
-        ("other", "no prepared road network; make one with `gig travel roads"),
+        ("other", "no prepared road network; create one with `gig travel roads"),
         ("city", "if it is an extract, run `gig travel roads .*city`"),
     ],
 )

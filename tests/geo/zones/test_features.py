@@ -77,7 +77,7 @@ def test_every_name_of_wgs_84_is_read(name: str) -> None:
 
 @pytest.mark.parametrize("name", ["urn:ogc:def:crs:EPSG::2263", "EPSG:3857", "EPSG:14326", "CRS842", "x"])
 def test_a_document_in_another_reference_system_is_refused(name: str) -> None:
-    with pytest.raises(ZoneError, match=f'"crs" names {name}: convert'):
+    with pytest.raises(ZoneError, match=f'"crs" specifies {name}: convert'):
         zones_from_geojson(with_crs(name))
 
 
@@ -123,7 +123,7 @@ def test_one_error_names_every_faulty_feature_up_to_twenty(kinds: list[str]) -> 
     for fault, (index, kind) in zip(faults, expected, strict=False):
         assert fault.startswith((f"feature {index} ", f"feature {index}:"))
         assert kind in fault
-    assert ("more faults" in str(refused.value)) == (len(expected) > MAX_LISTED_VIOLATIONS)
+    assert ("more errors" in str(refused.value)) == (len(expected) > MAX_LISTED_VIOLATIONS)
 
 
 def padded(size: int) -> str:

@@ -73,7 +73,7 @@ def test_a_misleading_experiment_warns() -> None:
         ({"trace": TRACE.requests}, "trace must be"),
         ({"variants": "plain"}, "variants must be a list"),
         ({"variants": []}, "variants must be a list"),
-        ({"variants": [PATIENT]}, "give a Policy as a part of Variant"),
+        ({"variants": [PATIENT]}, "wrap the Policy in Variant"),
         ({"variants": [research.Variant("mine", len)]}, "matcher=function"),
         ({"variants": [research.Variant(PATIENT)]}, "cannot be a label"),
         ({"variants": [research.Variant("..")]}, "cannot be a label"),

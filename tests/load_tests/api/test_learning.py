@@ -44,9 +44,9 @@ def test_each_episode_of_zeros_has_the_results_of_the_replay_with_the_same_input
     ("arguments", "message"),
     [
         ({"variant": research.Variant("own", matcher=research.matching.best_routes)}, "remove the matcher"),
-        ({"jobs": 0}, "jobs and candidates must be whole numbers from 1"),
-        ({"reward": ["service_rate"]}, "reward must be the name of a measure, or weights by name"),
-        ({"reward": {}}, "reward must be the name of a measure, or weights by name"),
+        ({"jobs": 0}, "jobs and candidates must be positive integers"),
+        ({"reward": ["service_rate"]}, "reward must be a measure name or a dict of weights"),
+        ({"reward": {}}, "reward must be a measure name or a dict of weights"),
     ],
 )
 def test_a_wrong_argument_is_named(arguments: dict[str, object], message: str) -> None:

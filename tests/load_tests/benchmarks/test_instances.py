@@ -143,7 +143,7 @@ def test_a_solution_that_breaks_a_rule_ends_the_command_with_that_rule(tmp_path:
     monkeypatch.setattr(instances, "apply_instance_rules", lambda *_: across_restaurants)
     done = run(day)
     assert done.exit_code == FAILED
-    assert "orders of different restaurants" in done.stderr
+    assert "orders from different restaurants" in done.stderr
     assert not json.loads(done.stdout)["instances"][0]["policies"]["mdrp-batch"]["feasible"]
 
 

@@ -176,7 +176,7 @@ def test_a_matcher_that_cannot_be_copied_says_what_to_do(short_day_folder: Path)
         ("def f(p):\n  1 / 0", "matcher=mine:f", "mine:f failed for the round at 20"),
         ("def f(p):\n  yield 1 / 0", "matcher=mine:f", "with ZeroDivisionError in mine.py, line 2: division by zero"),
         ("def f(p):\n  raise SystemExit", "matcher=mine:f", "with SystemExit in mine.py, line 2"),
-        ("def f(p):\n  return [(0, 99)]", "matcher=mine:f", "mine:f returned a wrong result for the round at 20"),
+        ("def f(p):\n  return [(0, 99)]", "matcher=mine:f", "mine:f returned an invalid result for the round at 20"),
         ("def f(p):\n  raise BaseException", "matcher=mine:f", "with BaseException in mine.py, line 2"),
         (
             "class f(list):\n  __init__ = lambda *_: None\n  __iter__ = lambda _: 1 / 0",
@@ -187,9 +187,9 @@ def test_a_matcher_that_cannot_be_copied_says_what_to_do(short_day_folder: Path)
         ("import lacking", "matcher=mine:f", "ModuleNotFoundError in mine.py, line 1: No module named 'lacking'"),
         ("f = 3", "matcher=mine:f", "is not a function"),
         ("", "matcher=mine:f", "mine.py has no f"),
-        ("", "matcher=yours:f", "no module yours is installed or lies in"),
+        ("", "matcher=yours:f", "module yours is not installed and was not found in"),
         ("", "matcher=mine.py:f", 'write "module:function"'),
-        ("", "match=mine:f", "'match' is no kind of plug-in; the kinds are matcher, pricing"),
+        ("", "match=mine:f", "'match' is not a plugin kind; choose from matcher, pricing"),
     ],
 )
 def test_a_failing_plug_in_ends_the_command_with_a_message(here, short_day_folder, source, variant, message) -> None:
@@ -235,7 +235,7 @@ def test_a_counterfactual_names_the_plug_ins_of_the_log_that_it_lacks(here: Path
     variant = research.Variant("own", matcher="mine:farthest", pricing="mine:flat")
     without = what_if(variant, "--json")
     given = what_if(variant, "--json", "--matchers", "mine:farthest")
-    assert "plug-ins decided the log (matcher mine:farthest, pricing mine:flat)" in without.stderr
+    assert "the log used plugins (matcher mine:farthest, pricing mine:flat)" in without.stderr
     assert json.loads(given.stdout)["missing_plugins"] == ["pricing mine:flat"]
     shares = [json.loads(ended.stdout)["fidelity"]["same_courier_share"] for ended in (without, given)]
     assert shares[0] < shares[1] == 1

@@ -67,7 +67,7 @@ def cargo(folder: Path, **changes: str) -> Path:
     [
         ({"tiny_instance": "x\n"}, "must begin with"),
         ({"tiny_instance": "t\nnet T\nVEHICLES 0\nCUSTOMERS 1\n1 a b 1 1 1\n"}, "line 5"),
-        ({"tiny_instance": "t\nnet T\nVEHICLES 2\nCUSTOMERS 0\n1 0 -1 -3 0 -1\n"}, "holds 1 vehicles"),
+        ({"tiny_instance": "t\nnet T\nVEHICLES 2\nCUSTOMERS 0\n1 0 -1 -3 0 -1\n"}, "contains 1 vehicles"),
         ({"tiny_instance": "t\nnet T\nVEHICLES 1\nCUSTOMERS 0\n1 9 -1 -3 0 -1\n"}, "node 9 is not in"),
         ({"net_rnet": "what\n"}, "net.rnet"),
     ],

@@ -142,7 +142,7 @@ def test_the_validator_finds_each_broken_rule(folder, tmp_path, file, pattern, i
         ("couriers.txt", ("0\t60", "-1e9\t60"), "line 3: column 'on_time' must be from"),
         ("restaurants.txt", ("r2\t", "r1\t"), "restaurants.txt, line 3: restaurant 'r1' appears twice"),
         ("orders.txt", ("o2\t", "o 2\t"), "order 'o 2' must not contain spaces"),
-        ("orders.txt", ("o2\t", "r1\t"), "order 'r1' has the name of a restaurant"),
+        ("orders.txt", ("o2\t", "r1\t"), "order 'r1' has the same name as a restaurant"),
         ("restaurants.txt", ("restaurant\tx", "name\tx"), "column 'restaurant' is missing"),
     ],
 )
@@ -155,7 +155,7 @@ def test_an_invalid_instance_is_refused_with_file_line_and_reason(folder, file, 
 
 def test_an_order_that_the_market_refuses_is_named(folder: Path) -> None:
     (folder / "orders.txt").write_text(FILES["orders.txt"].replace("o3\t640", "o3\t1e7"), "utf-8")
-    with pytest.raises(TraceError, match=r"tiny/orders\.txt: the market refuses order 'o3': .* too far away"):
+    with pytest.raises(TraceError, match=r"tiny/orders\.txt: the market rejected order 'o3': .* too far away"):
         play(folder)
 
 

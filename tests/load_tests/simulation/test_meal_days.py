@@ -107,7 +107,7 @@ DROPOFF = WrittenStep(
         ([replace(PICKUP, done_s=START + 599), DROPOFF], "before it is ready"),
         ([replace(PICKUP, assigned_s=START - 1), DROPOFF], "before it is placed"),
         ([replace(PICKUP, assigned_s=START - 1), DROPOFF], "before the shift begins"),
-        ([replace(PICKUP, departed_s=START + 59), DROPOFF], "sets off before it is handed out"),
+        ([replace(PICKUP, departed_s=START + 59), DROPOFF], "sets off before it is assigned"),
         ([PICKUP, replace(DROPOFF, departed_s=START + 599)], "before the previous stop is done"),
         ([replace(PICKUP, done_s=START + 86_400), DROPOFF], "after the shift's end"),
         ([DROPOFF, PICKUP], "picked up once and then dropped off once"),

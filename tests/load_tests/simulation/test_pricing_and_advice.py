@@ -206,5 +206,5 @@ def test_wrong_advice_names_the_plugin_and_the_tick(result: object) -> None:
 
 
 def test_advice_says_that_its_policy_needs_surge() -> None:
-    with pytest.raises(PluginError, match="has no table surge"):
+    with pytest.raises(PluginError, match=r"has no \[surge\] table"):
         MarketHarness(policies.load("cargo"), plugins=load_plugins(advice=to_the_north))

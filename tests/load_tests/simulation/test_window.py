@@ -202,9 +202,9 @@ def test_the_zone_of_the_policy_comes_before_that_of_the_trace(tmp_path) -> None
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ("2025-05-14T18:00", "must be a text such as"),
-        ((18, 19), "must be a text such as"),
-        ("18:00..19:00", "is not a date with a time"),
+        ("2025-05-14T18:00", "must be a string such as"),
+        ((18, 19), "must be a string such as"),
+        ("18:00..19:00", "is not a valid date and time"),
         ("..9999-12-31", "must be in the years"),
         ("2025-05-15..2025-05-14", "ends before it begins"),
         ("2025-05-15..", "has requests from 2025-05-14 18:00:00 PDT to"),

@@ -51,7 +51,7 @@ def test_records_without_drop_offs_are_refused_with_the_reason(tmp_path: Path) -
 
 
 def test_a_missing_column_is_named(tmp_path: Path) -> None:
-    with pytest.raises(TraceError, match="most similar to tlc-green, but lacks DOLocationID"):
+    with pytest.raises(TraceError, match="closest to tlc-green, but is missing DOLocationID"):
         read(written(tmp_path, GENERATIONS["green 2017"].replace("DOLocationID", "other")))
 
 

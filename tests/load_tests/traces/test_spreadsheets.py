@@ -112,9 +112,9 @@ def test_local_times_without_a_zone_are_named_with_advice(tmp_path: Path) -> Non
     [
         ("Europe/Paris", "Paris", "time_zone: invalid timezone"),
         (" %H:%M", "", "time_format: .* must contain the date, the hour"),
-        ("%m", "%d", "time_format: .* each part of a time once"),
+        ("%m", "%d", "time_format: .* not repeat a format directive"),
         ("fare =", "price =", "columns: .* price is unknown"),
-        ('"Prix"', '"Tarif"', "has no column 'Tarif', which the layout names for fare"),
+        ('"Prix"', '"Tarif"', "has no column 'Tarif', which the layout maps to fare"),
         ("[columns]", "[columns", r"day\.layout\.toml: Expected"),
     ],
 )
@@ -124,7 +124,7 @@ def test_a_fault_of_the_layout_is_named(tmp_path: Path, right: str, wrong: str, 
 
 
 def test_a_sheet_without_a_layout_is_refused_with_advice(tmp_path: Path) -> None:
-    with pytest.raises(TraceError, match=r"name your own columns in other\.layout\.toml"):
+    with pytest.raises(TraceError, match=r"map your column names in other\.layout\.toml"):
         read_trace(sheet(tmp_path).rename(tmp_path / "other.csv"))
 
 

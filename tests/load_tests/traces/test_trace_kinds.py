@@ -326,7 +326,7 @@ def test_a_column_of_another_type_is_named(
 ) -> None:
     table = pq.read_table(high_volume(tmp_path / "day.parquet", [TRIP_1]))
     pq.write_table(table.drop_columns([name]).append_column(name, pa.nulls(1, kind)), tmp_path / "day.parquet")
-    with pytest.raises(TraceError, match=rf"day\.parquet: column {name} must hold {wanted}, not "):
+    with pytest.raises(TraceError, match=rf"day\.parquet: column {name} must contain {wanted}, not "):
         read_trace(tmp_path / "day.parquet", ReadOptions(zones=zones))
 
 

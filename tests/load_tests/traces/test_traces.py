@@ -292,7 +292,7 @@ def test_a_trace_replaces_an_earlier_one_but_no_other_files(log_file: Path, tmp_
     for _ in range(2):
         write_trace(open_trace(log_file), out)
     (out / "notes.txt").write_text("mine", "utf-8")
-    with pytest.raises(TraceError, match=r"holds other files, such as notes\.txt"):
+    with pytest.raises(TraceError, match=r"contains other files, such as notes\.txt"):
         write_trace(open_trace(log_file), out)
     assert (out / "notes.txt").read_text("utf-8") == "mine"
 
@@ -346,7 +346,7 @@ def test_all_tables_have_the_schema(log_trace: Trace, day: Trace) -> None:
 def test_only_traces_are_overwritten(day_folder: Path, tmp_path: Path) -> None:
     (tmp_path / "letters").mkdir()
     (tmp_path / "letters/a.txt").write_text("dear", "utf-8")
-    with pytest.raises(TraceError, match="holds other files"):
+    with pytest.raises(TraceError, match="contains other files"):
         write_trace(open_trace(day_folder), tmp_path / "letters")
     assert (tmp_path / "letters/a.txt").read_text("utf-8") == "dear"
 

@@ -135,7 +135,7 @@ def test_any_result_is_refused_with_a_reason_or_gives_each_courier_one_edge(resu
         ([(0, 1), (0, 2)], "job 0 occurs more than once"),
         ([Route(1, [0]), Route(1, [2])], "courier 1 occurs more than once"),
         ([(0, 1), (2, 1)], "courier 1 cannot take job 0 and 2: matching.sharing.jobs_per_offer is 1"),
-        ([Route(1, [0], [0])], r"must be an order of \[0, 0\]"),
+        ([Route(1, [0], [0])], r"must be a permutation of \[0, 0\]"),
     ],
 )
 def test_a_wrong_result_says_what_is_wrong(result, reason) -> None:
@@ -149,7 +149,7 @@ def test_the_policy_limits_the_jobs_of_a_courier_and_the_places_of_new_stops() -
     courier = int(np.flatnonzero(problem.couriers.plans.lengths == 1)[0])
     with pytest.raises(ValueError, match="jobs_per_courier is 2"):
         to_assignment(MatchingProblem(problem), [Route(courier, [0, 1])])
-    with pytest.raises(ValueError, match="must be ACCEPTED"):
+    with pytest.raises(ValueError, match="stops to be ACCEPTED"):
         to_assignment(MatchingProblem(problem), [Route(courier, [0], [0, 0, ACCEPTED])])
 
 

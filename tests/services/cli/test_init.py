@@ -149,7 +149,7 @@ async def test_without_an_extract_the_map_opens_in_the_time_zone(tmp_path: Path)
     ("options", "error"),
     [
         (OPTIONS[4:-4], "these options are required: --city, --time-zone, --pay\n"),
-        ((*OPTIONS, "--currency", "euro"), "--currency: must be a code of ISO 4217"),
+        ((*OPTIONS, "--currency", "euro"), "--currency: must be an ISO 4217 code"),
         ((*OPTIONS, "--time-zone", "berlin"), "--time-zone: must be an IANA time zone, for example Europe/Berlin"),
         ((*OPTIONS, "--pay", "4.505"), "--pay: must be a number from 0.00"),
         ((*OPTIONS, "--price", "1,000"), "with at most 2 decimals and no thousands separator"),
@@ -189,6 +189,6 @@ def test_commands_read_the_settings_of_their_folder(tmp_path: Path, monkeypatch:
     from_elsewhere = json.loads(gig("config", "--config", tmp_path / "gig.toml", "--json").stdout)
     assert [from_elsewhere[name]["value"] for name in ("data_dir", "policy")] == [str(tmp_path / "kept"), "rides"]
     monkeypatch.chdir(tmp_path)
-    assert "no server responds at localhost:1:" in gig("job", "list").stderr
-    assert "no server responds at localhost:2:" in gig("job", "list", "--target", "localhost:2").stderr
+    assert "cannot reach a server at localhost:1:" in gig("job", "list").stderr
+    assert "cannot reach a server at localhost:2:" in gig("job", "list", "--target", "localhost:2").stderr
     assert any((tmp_path / "kept").iterdir())

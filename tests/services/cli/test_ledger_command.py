@@ -90,7 +90,7 @@ def keep_the_tip(events: list[events_pb.Event]) -> None:
         (skim, "the courier of job job is paid"),
         (lose, "postings add up to 1, not to zero"),
         (hide, "does not show its arithmetic"),
-        (convert, "the currency of the market is 'USD'"),
+        (convert, "the market's currency is 'USD'"),
         (keep_the_tip, "the courier's share of the tip for job job is 0, not 300"),
     ],
 )

@@ -105,9 +105,9 @@ def test_a_valid_log_that_matches_all_acknowledgements_passes(tmp_path) -> None:
     [
         (
             {"kind": "placed", "client_id": "ann-the-client", "request_id": "place-1", "job_id": "other"},
-            "not on the log",
+            "not in the log",
         ),
-        (PROMISES[0] | {"client_id": "ben"}, "not on the log"),
+        (PROMISES[0] | {"client_id": "ben"}, "not in the log"),
         ({"kind": "cancelled", "client_id": "ann-the-client", "job_id": "job"}, "cancellation"),
         ({"kind": "answered", "courier_id": "bo-the-courier", "offer_id": "none", "accepted": True}, "offer none"),
         (

@@ -132,7 +132,7 @@ def test_a_receipt_allows_an_erasure_but_no_other_new_name(name: str, code: int)
 
 def test_an_erasure_is_pointed_out_and_cannot_give_a_name_to_somebody_else() -> None:
     events = [*map(copy_message, day())]
-    for old, new, code, message in (("bo", f"erased-{0:016}", 0, "asked for an erasure"), ("ann", "bo", 1, "lacks")):
+    for old, new, code, message in (("bo", f"erased-{0:016}", 0, "asked for an erasure"), ("ann", "bo", 1, "missing")):
         write_log(Path("new.log"), [redact_record(event, Erased(old, new, frozenset())) for event in events])
         done = gig("log", "check", "new.log", "--proof", "receipt.json")
         assert (done.exit_code, done.stderr.count(message)) == (code, 1)
@@ -142,7 +142,7 @@ def test_a_checkpoint_that_anybody_could_have_signed_does_not_accuse_the_operato
     signer = Signer("gig-dispatch/paris", bytes(32))
     forged = {"checkpoint": signer.checkpoint(5, bytes(32)), "verifierKey": signer.verifier_key}
     Path("odd.json").write_text(json.dumps(forged), "utf-8")
-    assert "another key" in gig("log", "check", "true.log", "--proof", "odd.json").stderr
+    assert "a different key" in gig("log", "check", "true.log", "--proof", "odd.json").stderr
 
 
 @pytest.mark.parametrize(
@@ -170,7 +170,7 @@ def test_a_witness_names_a_malformed_address_and_raises_no_alarm(url: str) -> No
 
 
 def test_a_witness_never_replaces_a_receipt() -> None:
-    assert "holds a receipt" in gig("log", "witness", "http://", "--token", "t", "--file", "receipt.json").stderr
+    assert "contains a receipt" in gig("log", "witness", "http://", "--token", "t", "--file", "receipt.json").stderr
 
 
 def test_a_pseudonymised_log_confirms_figures_and_says_why_it_confirms_no_checkpoint() -> None:
@@ -202,11 +202,11 @@ async def test_a_witness_keeps_its_checkpoint_whatever_a_server_responds() -> No
     other_key[0].market_opened.secret = b"x" * 32
     restored = checkpoint_of(day()[:5]) | {"rewinds": [{"lastSequence": 5, "restored": True}]}
     cases = [
-        *((web.json_response(odd), 3, "nothing is checked") for odd in ({}, [], None, 1, {"checkpoint": "x"})),
+        *((web.json_response(odd), 3, "nothing was checked") for odd in ({}, [], None, 1, {"checkpoint": "x"})),
         (web.json_response(restored), 1, "a backup was restored"),
         (web.json_response(checkpoint_of(other_key)), 1, "does not match the log's key"),
         (web.json_response({"message": "try later"}, status=503), 3, "try later"),
-        (web.Response(text="<html>"), 3, "nothing is checked"),
+        (web.Response(text="<html>"), 3, "nothing was checked"),
     ]
     responses = (response for response, _, _ in cases)
 

@@ -74,7 +74,7 @@ def test_all_faults_are_listed_and_nothing_is_written(file: Path, tmp_path: Path
     [
         (b"", "is empty", 1),
         (b"{", "not JSON", 1),
-        (b"\xff\xfe{", "not in UTF-8", 1),
+        (b"\xff\xfe{", "not valid UTF-8", 1),
         (b" " * (MAX_BYTES + 1), "at most 4,194,304", 1),
         (None, "No such file", 2),
     ],

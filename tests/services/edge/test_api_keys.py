@@ -133,7 +133,7 @@ async def test_a_key_gives_no_further_access(site: Site) -> None:
     assert await site.call(key, "WebhookService/SetWebhook", clientId="(me)", url="http://a") == "NOT_WITH_KEY"
     assert await site.call(key, ERASE) == "SIGN_IN_AGAIN"
     async with AsyncRiderClient(f"127.0.0.1:{site.ports['grpc']}", "(me)", key) as program:
-        with pytest.raises(NotAllowed, match="a key cannot"):
+        with pytest.raises(NotAllowed, match="an API key cannot"):
             await program.export_my_data()
     assert await site.call("bakery", CREATE, forTracker=True) == await site.call("bo", CREATE) == "NOT_YOUR_ROLE"
     assert (await site.send(key), await site.send(tracker)) == (401, 200)

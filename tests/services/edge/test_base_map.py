@@ -78,9 +78,9 @@ async def test_a_market_with_a_road_network_shows_its_streets(tmp_path: Path) ->
     ("write", "reason"),
     [
         (lambda _path: None, "No such file"),
-        (lambda path: path.write_bytes(b""), "no PMTiles file"),
-        (lambda path: path.write_bytes(b"PK" * 500), "no PMTiles file"),
-        (lambda path: path.write_bytes(b"PMTiles\x03" + bytes(400)), "no PMTiles file"),
+        (lambda path: path.write_bytes(b""), "not a PMTiles version 3 file"),
+        (lambda path: path.write_bytes(b"PK" * 500), "not a PMTiles version 3 file"),
+        (lambda path: path.write_bytes(b"PMTiles\x03" + bytes(400)), "not a PMTiles version 3 file"),
         (lambda path: write_tiles(path, "unknown"), "cannot draw these layers: rivers. Use tiles with the schema of"),
         (lambda path: write_tiles(path, "protomaps", Compression.ZSTD), "ZSTD compression cannot be drawn"),
     ],

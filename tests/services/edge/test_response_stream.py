@@ -53,7 +53,7 @@ async def test_open_streams_end_when_the_server_stops_and_new_ones_are_refused()
     task = asyncio.create_task(stream())
     await opened.wait()
     shutdown.begin()
-    with pytest.raises(MarketUnavailable, match="call again"):
+    with pytest.raises(MarketUnavailable, match="shutting down: try again"):
         await task
     with pytest.raises(MarketUnavailable):
         await stream()

@@ -86,5 +86,5 @@ async def test_a_failing_server_is_not_asked_until_a_probe_finds_it_back(failure
             await is_back.wait()
         assert await router.fetch(LEGS, 60)
     (warning,) = (record.getMessage() for record in caplog.records if record.levelname == "WARNING")
-    assert "/valhalla/ does not respond as OSRM or Valhalla do (HTTP status 502)" in warning
+    assert "/valhalla/ did not return an OSRM or Valhalla response (HTTP status 502)" in warning
     assert not any(secret in warning for secret in ("secret", "key=", "40.7"))

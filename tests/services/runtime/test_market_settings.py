@@ -76,10 +76,10 @@ def test_an_invalid_url_of_a_router_is_refused_without_its_password(name: str, u
     [
         ("[paris]\npolcy = 1", r"\[paris\] polcy: a market has no such setting; use policy, zones, roads"),
         ("[paris]\npolicy = 1", r"\[paris\] policy: must be a valid string"),
-        ("['a b']", r"\[a b\]: the id of a market must be 1 to 64 letters"),
-        ("['a,b']", r"\[a,b\]: the id of a market must be 1 to 64 letters"),
+        ("['a b']", r"\[a b\]: a market ID must be 1 to 64 letters"),
+        ("['a,b']", r"\[a,b\]: a market ID must be 1 to 64 letters"),
         ("paris = 1", "paris must be a table"),
-        ("", "the file has no market"),
+        ("", "the file does not define any markets"),
         ("[paris", "cannot read the markets file"),
         ("[paris]\n[paris]", "cannot read the markets file"),
     ],

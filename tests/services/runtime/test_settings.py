@@ -38,7 +38,7 @@ def test_flags_win_over_environment_over_file_over_default(tmp_path: Path, monke
         ({"web_origins": "https://App.example.com"}, {}, r"web_origins \(flag\): .* must be an origin in lower case"),
         ({"web_origins": "https://a.example, app.example.com"}, {}, r"'app.example.com' must be an origin"),
         ({"web_origins": "https://a.example/"}, {}, r"'https://a.example/' must be an origin"),
-        ({"web_origins": "https://a.example:443"}, {}, r"'https://a.example:443' must not name the default port"),
+        ({"web_origins": "https://a.example:443"}, {}, r"'https://a.example:443' must not include the default port"),
         ({"clock_start": "2026-03-31T23:50"}, {}, r"clock_start \(flag\): must have timezone info"),
         ({"market": "a b"}, {}, r"market \(flag\): must be 1 to 64 letters"),
     ],

@@ -173,7 +173,7 @@ def test_a_node_with_another_version_is_named(cluster: Cluster, day: Path, tmp_p
 def test_a_node_with_other_code_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ray.util.get_node_ip_address", lambda: "10.0.0.7")
     refusal = ray_node.replay_on_node(ray_node.get_installed_versions(), "another hash", [])
-    assert refusal.startswith("the Ray node 10.0.0.7 has other source code")
+    assert refusal.startswith("the Ray node 10.0.0.7 has different gig-dispatch source code")
 
 
 def test_a_cluster_that_does_not_answer_is_reported(day: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -190,7 +190,7 @@ def test_a_cluster_that_does_not_answer_is_reported(day: Path, tmp_path: Path, m
 def test_an_address_without_a_host_is_reported(day: Path, tmp_path: Path) -> None:
     ended = CLI.invoke(app(), ["replay", str(day), "--ray", "ray://", "--out", str(tmp_path)])
     assert ended.exit_code == FAILED
-    assert "'ray://' names no host" in ended.stderr
+    assert "'ray://' is missing a host" in ended.stderr
 
 
 def test_a_cluster_decides_how_many_replays_run_at_a_time(day: Path, tmp_path: Path) -> None:

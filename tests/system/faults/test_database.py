@@ -109,7 +109,7 @@ async def test_an_interrupted_erasure_is_all_or_nothing_in_memory_and_in_the_log
         assert await operator.fetchval(left, person.encode()) == 0
         assert (await placed_job(jobs, job_id)).client_id.startswith("erased-")
         await placed(jobs, 99)
-    assert "an erasure was interrupted and continues" in caplog.text
+    assert "an erasure was interrupted and will be retried" in caplog.text
 
 
 async def placed_job(stub: job_rpc.JobServiceStub, job_id: str) -> job_pb.Job:

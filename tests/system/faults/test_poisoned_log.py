@@ -141,7 +141,7 @@ async def test_a_server_with_an_event_that_cannot_be_applied_ends_with_one_clear
         await pool.close()
     output = folder / "server.log"
     server = ServerProcess(AT_START, data_dir=folder, output=output)
-    with pytest.raises(ServerFailed, match=r"event 10 \(job_queued\) on the log of market .*gig restore --until 9,"):
+    with pytest.raises(ServerFailed, match=r"event 10 \(job_queued\) in the log of market .*gig restore --until 9,"):
         await server.start()
     assert await server.wait() == 1
     text = output.read_text("utf-8")

@@ -62,6 +62,6 @@ async def test_slow_commits_delay_calls_and_lose_nothing(scenario: FaultScenario
 async def test_a_draining_server_hands_its_running_market_to_the_next(scenario: FaultScenario) -> None:
     """As in an upgrade: the old server ends with code 0, and the new one continues after a short pause."""
     await scenario.server.stop()
-    assert "stopped; the log holds" in scenario.output().splitlines()[-1]
+    assert "stopped; the log has" in scenario.output().splitlines()[-1]
     await scenario.server.start()
     await scenario.continues()

@@ -28,5 +28,5 @@ async def test_a_user_without_the_permissions_gets_the_reason(
     )
     errors = (await process.communicate())[1].decode()
     assert process.returncode == 1
-    assert "this user of the NATS servers may not do this (permissions violation for publish" in errors
+    assert "this NATS user does not have permission (permissions violation for publish" in errors
     assert f"set nats to the URL of the user {needed}" in errors

@@ -104,7 +104,7 @@ async def test_the_feed_does_not_go_back_to_a_log_that_no_worker_has_continued(
     await open_stream(context, EVENTS_CONFIG)
     for published_before in (Checkpoint(50, epoch=store.epoch), Checkpoint(30, epoch=store.epoch + 1)):
         await checkpoints.save(market, published_before)
-        with pytest.raises(FeedError, match="waiting until a worker continues the market"):
+        with pytest.raises(FeedError, match="waiting until a worker resumes the market"):
             await find_resume_point(store, checkpoints, store.epoch)
     assert (await find_resume_point(store, checkpoints, store.epoch + 2)).branch == 1
 

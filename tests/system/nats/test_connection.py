@@ -68,7 +68,7 @@ async def test_after_the_crash_of_its_server_a_process_uses_another_one(cluster:
     async with await connect_nats(ClusterSettings(nats=cluster.urls().split(",")[0]), "test") as client:
         await client.subscribe("calls", cb=answer)
         cluster.kill(0)
-        await log.until("Connected to NATS again")
+        await log.until("Reconnected to NATS")
         assert (await client.request("calls", b"again")).data == b"again"
 
 
@@ -80,7 +80,7 @@ async def test_a_process_returns_to_a_server_that_starts_again(tmp_path: Path, l
             directory = await client.jetstream().create_key_value(bucket="gig-markets")
             await directory.put("paris", b"worker-1")
             server.kill(0)
-            await log.until("The connection to NATS is lost")
+            await log.until("Lost the connection to NATS")
             server.restart(0)
             await returned.wait()
             assert (await directory.get("paris")).value == b"worker-1"
@@ -128,7 +128,7 @@ async def test_both_sides_of_a_connection_can_have_certificates(
     [
         (["nats_ca"], r"nats_ca: cannot read .*/damaged as PEM"),
         (["nats_certificate", "nats_key"], r"nats_certificate and nats_key: cannot use .*/damaged"),
-        (["nats_credentials"], r"nats_credentials: .*/damaged is not a credentials file of NATS"),
+        (["nats_credentials"], r"nats_credentials: .*/damaged is not a NATS credentials file"),
     ],
 )
 async def test_a_file_that_cannot_be_used_is_named(tmp_path: Path, names: list[str], message: str) -> None:

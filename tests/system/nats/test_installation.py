@@ -141,6 +141,6 @@ def test_the_command_prints_the_path_or_the_error(place: Path, mirror: Mirror) -
 
 def test_a_processor_without_a_package_is_named(place: Path, mirror: Mirror, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(nats_installation.platform, "machine", lambda: "mips")
-    with pytest.raises(NatsError, match="there is no package for the processor mips"):
+    with pytest.raises(NatsError, match="there is no package for the architecture mips"):
         install_nats(mirror.url)
     assert not place.exists()

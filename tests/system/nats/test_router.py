@@ -63,7 +63,7 @@ async def test_an_edge_that_has_just_started_holds_calls_for_markets_that_start_
     router = Router(edge)
     market_id = uuid4().hex
     call = asyncio.create_task(router.respond(get(market_id)))
-    with pytest.raises(NotServed, match=f"no worker serves market '{market_id}' now; try again"):
+    with pytest.raises(NotServed, match=f"no worker is currently serving market '{market_id}'; try again"):
         await router.respond(get(market_id, seconds_left=0.5))
     await serve(worker, market_id)
     assert await call == b"anna asks for 7"

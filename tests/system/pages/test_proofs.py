@@ -240,7 +240,7 @@ async def test_a_page_warns_of_changed_tables_and_of_a_day_without_proofs(platfo
         await run_sql(platform.databases.primary, moving.format("-"))
         await page.locator("#period").select_option(label="a month")
         await expect(warnings).to_contain_text(MISMATCH)
-        assert "the table pay_line has changed rows of 'di'" in (await platform.check()).stderr
+        assert "table pay_line has changed rows for 'di'" in (await platform.check()).stderr
         await run_sql(platform.databases.primary, moving.format("+"))
         await page.get_by_label("Month", exact=True).fill("2020-02")
         await expect(page.locator("#pay-figures")).to_contain_text("$0.00")

@@ -104,8 +104,8 @@ async def test_the_matcher_of_the_policy_chooses_and_every_explanation_names_it(
     ("latitude", "matcher", "logged"),
     [
         (20, "mine:raising", "failed for the round at"),
-        (22, "mine:wrong", "returned a wrong result for the round at"),
-        (24, "mine:crashing", "ended its process for the round at"),
+        (22, "mine:wrong", "returned an invalid result for the round at"),
+        (24, "mine:crashing", "crashed while solving the round at"),
         (26, "mine:endless", "took over 1 s for the round at"),
     ],
 )

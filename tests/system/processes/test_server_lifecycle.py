@@ -262,7 +262,7 @@ def test_two_servers_cannot_share_a_data_directory() -> None:
     folder = make_data_directory()
     with (
         running_postgres(folder),
-        pytest.raises(EmbeddedPostgresError, match=rf"process {os.getpid()} already uses {folder}: stop it"),
+        pytest.raises(EmbeddedPostgresError, match=rf"process {os.getpid()} is already using {folder}: stop it"),
     ):
         EmbeddedPostgres(folder).start()
     shutil.rmtree(folder)

@@ -66,4 +66,4 @@ async def test_a_program_ends_although_it_watches_a_job(market) -> None:
 
 
 async def test_a_call_after_a_fork_is_explained(market) -> None:
-    assert "use the start method 'spawn' of multiprocessing" in await output_of(FORKS, market)
+    assert "use multiprocessing's 'spawn' start method" in await output_of(FORKS, market)

@@ -123,7 +123,7 @@ def test_every_command_that_calls_a_server_has_its_imports_checked() -> None:
 
 
 @pytest.mark.parametrize(
-    ("more", "text"), [("--help", "Usage:"), ("--target 127.0.0.1:1 --token any", "no server responds")]
+    ("more", "text"), [("--help", "Usage:"), ("--target 127.0.0.1:1 --token any", "cannot reach a server")]
 )
 @pytest.mark.parametrize("call", CALLS)
 def test_a_command_that_calls_a_server_does_not_import_the_market(call: str, more: str, text: str) -> None:
@@ -229,7 +229,7 @@ def test_a_file_or_package_that_hides_one_of_ours_is_named_and_not_run(
     found = tmp_path / hiding.removesuffix("/__init__.py")
     ended = subprocess.run([sys.executable, *arguments], cwd=found.parent, capture_output=True, text=True, check=False)
     assert (ended.returncode, ended.stdout) == (1, "")
-    assert f"{found} hides the package {found.stem!r} of gig-dispatch. {advice}" in ended.stderr
+    assert f"{found} shadows gig-dispatch's {found.stem!r} package. {advice}" in ended.stderr
 
 
 UNGUARDED = """

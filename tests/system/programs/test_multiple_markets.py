@@ -89,9 +89,9 @@ async def test_calls_find_their_market_by_place_by_id_and_by_name(several: Serve
             ) as answer:
                 assert [one["jobId"] for one in (await answer.json())["jobs"]] == [job.job_id]
 
-        with pytest.raises(grpc.aio.AioRpcError, match="lies in no market's service area; the nearest are lyon"):
+        with pytest.raises(grpc.aio.AioRpcError, match="outside every market's service area; the nearest are lyon"):
             await jobs.QuoteJob(quote("q-nowhere", 45.0, 5.5), metadata=anna)
-        with pytest.raises(grpc.aio.AioRpcError, match="name one in the metadata"):
+        with pytest.raises(grpc.aio.AioRpcError, match="specify one in the metadata"):
             await jobs.ListJobs(job_service_pb.ListJobsRequest(client_id="anna"), metadata=anna)
 
 
@@ -151,5 +151,5 @@ async def test_the_server_stops_with_all_logs_intact_and_starts_again(several: S
     with caplog.at_level(logging.INFO):
         await several.stop()
         await several.start()
-    assert "stopped; the logs of 2 markets hold" in caplog.text
+    assert "stopped; the logs of 2 markets have" in caplog.text
     assert "2 markets: paris, lyon; Ctrl-C stops it" in caplog.text

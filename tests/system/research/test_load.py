@@ -112,7 +112,7 @@ def test_a_missing_server_is_reported_in_one_line(short_day_folder: Path) -> Non
     arguments = ["load", "--trace", str(short_day_folder), "--target", "127.0.0.1:9", "--speed", "3600"]
     done = CliRunner().invoke(app(), arguments)
     assert (done.exit_code, type(done.exception)) == (1, SystemExit)
-    assert "does a server run there?" in done.stderr
+    assert "is a server running there?" in done.stderr
     assert "Traceback" not in done.stderr
 
 

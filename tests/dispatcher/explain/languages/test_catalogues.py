@@ -49,7 +49,7 @@ def test_an_updated_catalogue_translates_with_the_plural_rule_of_its_language(ca
     [
         (JOBS, "has no translation"),
         (f"{JOBS}\n#, fuzzy\n{HELLO}", "has no translation"),
-        (f"{JOBS}\n{HELLO.replace('Bonjour, {name}', 'Bonjour, {nom}')}", "other placeholders"),
+        (f"{JOBS}\n{HELLO.replace('Bonjour, {name}', 'Bonjour, {nom}')}", "mismatched placeholders"),
         (f'{JOBS}\n{HELLO}\nmsgid "Old"\nmsgstr "Vieux"\n', "obsolete"),
     ],
 )

@@ -169,7 +169,7 @@ def test_a_quote_is_refused_if_a_new_policy_no_longer_serves_its_trip() -> None:
     harness.do(Command(QuoteJobRequest(client_id="ann", spec=spec(dropoff=north(20_000))), item_id="job"))
     shorter.jobs.longest_trip.FromSeconds(600)
     harness.do(Command(SetPolicyRequest(operator_id="olu", policy=shorter)))
-    with pytest.raises(WrongState, match="the quote no longer holds") as raised:
+    with pytest.raises(WrongState, match="the quote is no longer valid") as raised:
         harness.do(Command(PlaceJobRequest(quote_id="job", client_id="ann")))
     assert raised.value.reason == "TRIP_TOO_LONG"
 

@@ -69,7 +69,7 @@ def test_a_trip_beyond_the_policys_limit_is_refused() -> None:
     fault = refusal(MarketHarness(with_limits(longest_trip=DAY_S)).place, dropoff=far)
     assert (fault.field, fault.reason) == ("spec.dropoff.position", "TRIP_TOO_LONG")
     assert "2669 km and 134.8 h from the pickup" in fault.description
-    assert "at most 24 h (jobs.longest_trip of its policy)" in fault.description
+    assert "at most 24 h (jobs.longest_trip in its policy)" in fault.description
     MarketHarness(with_limits(longest_trip=7 * DAY_S)).place(dropoff=far)
 
 

@@ -123,7 +123,7 @@ def test_apps_that_know_only_pickup_and_drop_off_can_complete_the_job() -> None:
 
 def test_a_stop_with_a_proof_must_be_reported_with_it() -> None:
     harness = under_way(stops=[stop(FIRST, proof=job_pb.PROOF_KIND_CODE)])
-    with pytest.raises(WrongState, match="stop 1 needs a proof"):
+    with pytest.raises(WrongState, match="stop 1 requires proof"):
         harness.progress("COMPLETED")
     with pytest.raises(WrongState, match="ask for it at stop 1"):
         harness.progress("COMPLETED", stop=1)

@@ -52,7 +52,7 @@ def test_a_courier_who_has_agreed_gets_the_job_at_once() -> None:
 
 
 def test_an_agreement_needs_evidence() -> None:
-    with pytest.raises(InvalidField, match="write how you know"):
+    with pytest.raises(InvalidField, match="describe how they confirmed it"):
         assign(waiting(), mode=AGREED, evidence=" ")
 
 

@@ -50,7 +50,7 @@ def test_an_adjustment_is_explained_to_the_courier_and_balances(served: MarketHa
 
 
 def test_only_an_earlier_adjustment_can_be_taken_back(served: MarketHarness) -> None:
-    with pytest.raises(InvalidField, match="only take back an earlier adjustment"):
+    with pytest.raises(InvalidField, match="only reverse an earlier adjustment"):
         adjust(served, -1)
     first = adjust(served, 500).decision_id
     adjust(served, -300, corrected_decision_id=first)
@@ -65,14 +65,14 @@ def test_only_an_earlier_adjustment_can_be_taken_back(served: MarketHarness) -> 
 def test_after_30_days_an_adjustment_can_no_longer_be_taken_back(served: MarketHarness) -> None:
     first = adjust(served, 500).decision_id
     served.wait(31 * DAY_S)
-    with pytest.raises(NotFound, match="of the last 30 days"):
+    with pytest.raises(NotFound, match="in the last 30 days"):
         adjust(served, -1, corrected_decision_id=first)
 
 
 def test_pay_is_not_adjusted_for_the_job_of_another_courier(served: MarketHarness) -> None:
     served.online("eve")
     command = intervention("adjust_pay", "eve", adjustment={"minor_units": 100, "job_id": "job"}, **OLU)
-    with pytest.raises(WrongState, match="belongs to another courier"):
+    with pytest.raises(WrongState, match="is not assigned to this courier"):
         served.do(command)
 
 
@@ -86,7 +86,7 @@ def test_a_client_gets_back_at_most_what_they_paid_and_the_courier_keeps_the_pay
     refund(served)
     money = served.job().money
     assert (money.refunded_minor_units, money.pay_minor_units) == (paid, pay)
-    with pytest.raises(WrongState, match="paid nothing that is not refunded"):
+    with pytest.raises(WrongState, match="nothing left to refund"):
         refund(served)
     checked, faults = check_ledger(served.log)
     assert (checked.refunded, faults) == (paid, [])

@@ -153,7 +153,7 @@ def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, releas
     did = "wrote off $1.00 of your account" if release else "settled $1.00 of your account: T-1"
     account = "fares. You owed" if person_id == "ann" else "pay. You were owed"
     assert sentence == f"An operator {did}. Account: {account} this amount. Reason: end of the month"
-    with pytest.raises(InvalidField, match="no more is open"):
+    with pytest.raises(InvalidField, match=", the open balance"):
         settle(harness, person_id, owed, release=release)
     settle(harness, person_id, release=release)
     assert person_id not in balances(harness)
@@ -219,7 +219,7 @@ def test_netting_lowers_both_accounts_by_at_most_the_smaller_one() -> None:
         hand_in(harness, net=True, release=True)
     hand_in(harness, minor_units=pay, net=True)
     assert (balances(harness), list(queries.open_accounts(harness.market)["bo"])) == (before, [COURIER_CASH])
-    with pytest.raises(InvalidField, match="net: fits no open amount"):
+    with pytest.raises(InvalidField, match="net: matches no balance"):
         hand_in(harness, net=True)
 
 
@@ -238,7 +238,7 @@ def test_the_ledger_check_finds_a_second_reversal() -> None:
     harness.do(Command(reversal))
     assert balances(harness) == before
     harness.do(Command(reversal))
-    assert "not its first one" in check_ledger(harness.log)[1][0]
+    assert "already reversed" in check_ledger(harness.log)[1][0]
 
 
 # --- Cash
@@ -344,7 +344,7 @@ def test_the_policy_limits_cash(most: int, wanted: dict[str, object], field: str
 def test_a_change_cannot_add_more_cash_than_the_policy_allows() -> None:
     harness = picked_up()
     stops = (stop((40.755, -73.975), collect_minor_units=100_001),)
-    with pytest.raises(InvalidField, match="collects at most"):
+    with pytest.raises(InvalidField, match="can collect at most"):
         harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": stops})))
 
 

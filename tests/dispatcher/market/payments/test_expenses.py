@@ -85,7 +85,7 @@ def test_expenses_stay_within_the_limits_of_the_policy_of_the_quote() -> None:
     raised = policy.load("plain")
     raised.ClearField("notice_period")
     harness.do(Command(SetPolicyRequest(policy=raised, operator_id="olu")))
-    with pytest.raises(WrongState, match="no refund for: parking"):
+    with pytest.raises(WrongState, match="does not reimburse parking expenses"):
         spend(harness, 100, PARKING)
     spend(harness, 600)
     with pytest.raises(InvalidField, match=r"at most \$10\.00 for toll, and this one has \$6\.00 already"):

@@ -399,7 +399,7 @@ def test_a_late_delivery_after_a_call_off_collects_the_cash_fare_and_cannot_foll
 
     taxi.complete(2600, stop=DROPOFF_ID)
     taxi.desk("take_back_delivery")
-    with pytest.raises(WrongState, match="taken back"):
+    with pytest.raises(WrongState, match="been reversed"):
         taxi.desk("accept_report")
     assert taxi.books() == books()
 

@@ -153,21 +153,21 @@ def test_the_windows_of_all_stops_keep_their_length_when_the_clocks_change(day: 
 @pytest.mark.parametrize(
     ("rule", "message"),
     [
-        ("every day", "has the part 'EVERY DAY', but series know only FREQ, INTERVAL, COUNT"),
-        ("BYDAY=MO", "needs a part FREQ, such as FREQ=WEEKLY"),
+        ("every day", "has an unknown part 'EVERY DAY': the supported parts are FREQ, INTERVAL, COUNT"),
+        ("BYDAY=MO", "must specify FREQ, such as FREQ=WEEKLY"),
         ("FREQ=HOURLY", "FREQ must be DAILY, WEEKLY, MONTHLY or YEARLY"),
-        ("FREQ=DAILY;FREQ=DAILY", "has two parts FREQ"),
+        ("FREQ=DAILY;FREQ=DAILY", "specifies FREQ more than once"),
         ("FREQ=WEEKLY;BYDAY=MON", "BYDAY must be days such as MO,WE"),
         ("FREQ=DAILY;UNTIL=2027-07-01", "UNTIL must be a date such as 20270701"),
         ("FREQ=DAILY;UNTIL=20271399T000000Z", "is invalid"),
         ("FREQ=DAILY;COUNT=3;UNTIL=20270701T000000Z", "use either COUNT or UNTIL"),
-        ("FREQ=DAILY;BYHOUR=6,8,10,12,14", "has 5 times a day, and at most 4 are possible"),
+        ("FREQ=DAILY;BYHOUR=6,8,10,12,14", "repeats 5 times a day, but the limit is 4"),
         ("FREQ=MONTHLY;BYDAY=53MO", "BYDAY must have numbers from 1 to 5 within a month"),
         ("FREQ=MONTHLY;BYDAY=MO;BYSETPOS=0", "BYSETPOS must be positions from 1 to 366"),
         ("FREQ=WEEKLY;INTERVAL=99999999999", "INTERVAL must be at most 208 with FREQ=WEEKLY"),
         ("FREQ=DAILY;COUNT=99999999999", "COUNT must be a number from 1 to 9999"),
         ("DTSTART:20270105T080000\nRRULE:FREQ=DAILY", "DTSTART must be the first pickup, 20270105T070000"),
-        ("RRULE:FREQ=DAILY\nEXDATE:20270106T070000", "put its dates into recurrence.skipped_dates"),
+        ("RRULE:FREQ=DAILY\nEXDATE:20270106T070000", "move its dates to recurrence.skipped_dates"),
     ],
 )
 def test_a_bad_rule_gets_an_error_that_says_what_to_change(rule: str, message: str) -> None:

@@ -271,7 +271,7 @@ def test_a_client_has_a_limited_number_of_series() -> None:
     harness = MarketHarness()
     for number in range(20):
         harness.do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY")), item_id=f"run {number}"))
-    with pytest.raises(WrongState, match="you have 20 series, and at most 20 are possible: end one of them first"):
+    with pytest.raises(WrongState, match="you have 20 series, and the limit is 20: end one of them first"):
         harness.do(Command(CreateSeriesRequest(**repeated("FREQ=DAILY")), item_id="run"))
 
 

@@ -262,7 +262,7 @@ def test_series_that_are_due_together_meet_the_limit_and_record_why() -> None:
     wanted = {"client_id": "ann", "spec": spec(pickup_after=timestamp(first_us)), "recurrence": DAILY}
     for name in ("a", "b"):
         harness.do(Command(CreateSeriesRequest(**wanted), item_id=name))
-    with pytest.raises(WrongState, match="limit series of ann"):
+    with pytest.raises(WrongState, match="series limit for ann"):
         harness.do(Command(CreateSeriesRequest(**wanted), item_id="c"))
     continued = [event.series_continued for event in harness.wait(86_400) if event.HasField("series_continued")]
     assert [bool(one.job_id) for one in continued] == [True, False]

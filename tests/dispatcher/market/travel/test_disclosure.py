@@ -147,6 +147,6 @@ def test_a_handover_near_the_couriers_home_needs_a_meeting_place() -> None:
         "assignment": assignment("cy", AGREED),
         "live": Phone(commands.PositionUpdate(*harness.at, harness.now)),
     }
-    with pytest.raises(InvalidField, match="name a meeting place"):
+    with pytest.raises(InvalidField, match="specify a meeting place"):
         harness.do(intervention("hand_over_job", "job", **asked))
     harness.do(intervention("hand_over_job", "job", handover_place=place_at(north(-900)), **asked))

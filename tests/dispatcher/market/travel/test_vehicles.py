@@ -29,7 +29,7 @@ def bicycles(*, accept_any_load: bool = False) -> MarketHarness:
         ({"load": HEAVY}, "weight_grams.* at most 15 kg"),
         ({"load": Load(parcels=7)}, "parcels.* at most 6,"),
         ({"stops": [stop(north(300), loaded=Load(parcels=6))]}, "parcels.* at most 6,"),
-        ({"vehicle_types": [VEHICLE_TYPE_VAN]}, "names no vehicle"),
+        ({"vehicle_types": [VEHICLE_TYPE_VAN]}, "matches no vehicle"),
     ],
 )
 def test_an_order_beyond_all_vehicles_is_refused_unless_the_policy_accepts_it(order: dict, text: str) -> None:

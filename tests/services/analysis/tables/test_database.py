@@ -92,7 +92,7 @@ async def test_a_wrong_password_is_reported_and_not_shown(database: str) -> None
     rules.write_text(f"local all bob scram-sha-256\n{rules.read_text('utf-8')}", "utf-8")
     await execute(database, "CREATE ROLE bob LOGIN PASSWORD 'right'; SELECT pg_reload_conf()")
     ended = await asyncio.to_thread(run, "--to", database.replace("//gig@", "//bob:hidden@"))
-    message = 'gig: --to: the server refuses the connection: password authentication failed for user "bob"\n'
+    message = 'gig: --to: the server rejected the connection: password authentication failed for user "bob"\n'
     assert (ended.exit_code, ended.stderr) == (1, message)
 
 
@@ -101,13 +101,13 @@ async def test_a_wrong_password_is_reported_and_not_shown(database: str) -> None
     [
         (["--to", "postgresql://ada:hidden@127.0.0.1:1/gig"], 1, "cannot reach the server (Connection refused)"),
         (["--to", "postgresql://ada:hidden/more@127.0.0.1/gig"], 1, "the URL is not valid"),
-        (["--to", "mysql://ada:hidden@127.0.0.1/gig"], 2, "--to: must begin with postgresql://"),
-        (["postgresql://ada:hidden@127.0.0.1/gig"], 2, "write --to before its URL"),
-        (["folder", "--to", "postgresql://ada:hidden@db/gig"], 2, "--to: writes no folder"),
+        (["--to", "mysql://ada:hidden@127.0.0.1/gig"], 2, "--to: must start with postgresql://"),
+        (["postgresql://ada:hidden@127.0.0.1/gig"], 2, "pass its URL with --to"),
+        (["folder", "--to", "postgresql://ada:hidden@db/gig"], 2, "--to: does not write to a directory"),
         (["--to", "postgresql://db/gig", "--format", "csv"], 2, "--format: applies only to files"),
         (["--to", "postgresql://db/gig", "--schema", 'a"b'], 2, "--schema: use up to 63"),
         (["folder", "--schema", "mine"], 2, "--schema: needs --to"),
-        ([], 2, "name a folder for the tables, or a database with --to"),
+        ([], 2, "specify an output directory, or a database with --to"),
     ],
 )
 def test_a_wrong_target_is_explained_without_the_password(arguments: list[str], code: int, message: str) -> None:

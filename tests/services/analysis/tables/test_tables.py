@@ -136,7 +136,7 @@ def test_earlier_tables_are_replaced_and_other_files_are_not(log_file: Path, tmp
     (out / "notes.txt").write_text("mine", "utf-8")
     refused = CLI.invoke(app(), ["tables", str(out), str(log_file)])
     assert refused.exit_code == 1
-    assert f"gig: {out} holds other files, such as notes.txt: choose another folder\n" in refused.stderr
+    assert f"gig: {out} contains other files, such as notes.txt: choose another folder\n" in refused.stderr
     assert (out / "notes.txt").read_text("utf-8") == "mine"
 
 

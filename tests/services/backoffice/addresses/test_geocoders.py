@@ -98,7 +98,7 @@ async def test_a_failing_geocoder_is_unavailable_and_no_log_has_the_text(rider, 
         with pytest.raises(Unavailable) as failed:
             await rider.search_addresses(SECRET)
     assert failed.value.reason == "GEOCODER_UNAVAILABLE"
-    assert "the geocoder at 127.0.0.1 fails" in caplog.text
+    assert "the geocoder at 127.0.0.1 failed" in caplog.text
     assert SECRET not in caplog.text
 
 

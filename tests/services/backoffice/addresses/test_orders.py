@@ -156,5 +156,5 @@ def test_of_several_markets_a_position_chooses_one_and_an_address_does_not() -> 
     quote = admitted(
         admission, "QuoteJob", job_service_pb.QuoteJobRequest(request_id="a", client_id="ann", spec=ride(HOUSE, BIXES))
     )
-    with pytest.raises(InvalidField, match="an address does not choose one: name one in the metadata"):
+    with pytest.raises(InvalidField, match="cannot be inferred from an address: specify one in the metadata"):
         choose_market(quote, markets)

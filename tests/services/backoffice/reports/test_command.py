@@ -120,4 +120,4 @@ def test_a_wrong_option_is_named(log: Path, arguments: tuple[str, ...], message:
 @pytest.mark.parametrize("content", [b"", b"\xff%PDF", b"gig-report,kind=notice", b"gig-report,kind=x,last_event=1"])
 def test_a_file_that_is_no_report_is_refused(log: Path, tmp_path: Path, content: bytes) -> None:
     (tmp_path / "file").write_bytes(content)
-    assert "has no valid stamp of a report" in gig("verify", tmp_path / "file", log).stderr
+    assert "has no valid report stamp" in gig("verify", tmp_path / "file", log).stderr

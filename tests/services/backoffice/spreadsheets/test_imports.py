@@ -373,7 +373,7 @@ async def test_commands_place_and_import_from_the_usual_pickup_and_name_what_is_
     assert code == 1
     assert "2 orders: 1 placed, 1 not placed. Unknown columns, not imported: colour Row 3: address: match" in output
     file.write_bytes(as_csv([["address"], ["Mill Road 19"]]))
-    assert 'approximate Row 2: the map lacks the house "Mill Road 19"' in (await gig("import", str(file)))[1]
+    assert 'approximate Row 2: house "Mill Road 19" is not on the map' in (await gig("import", str(file)))[1]
     file.write_bytes(as_csv([["address", "Due"], [HOUSE, "4,5"]]))
     assert "$4.50" in (await gig("import", str(file), "--preview", "--column", "Due=cash"))[1]
     file.write_bytes(b"colour\nred")

@@ -102,12 +102,12 @@ def test_a_pickup_in_two_service_areas_needs_a_name() -> None:
 
 
 def test_a_call_without_any_hint_must_name_its_market() -> None:
-    with pytest.raises(InvalidField, match=r"gig-market: .*name one in the metadata \(lyon, new-york, paris\)"):
+    with pytest.raises(InvalidField, match=r"gig-market: .*specify one in the metadata \(lyon, new-york, paris\)"):
         choose_market(call(job_service_pb.ListJobsRequest(client_id="anna")), MARKETS)
 
 
 def test_an_id_of_no_market_is_named_in_the_error() -> None:
-    with pytest.raises(InvalidField, match="no market has the id 'pariss-1': name one in the metadata"):
+    with pytest.raises(InvalidField, match="no market contains the ID 'pariss-1': specify one in the metadata"):
         choose_market(call(job_service_pb.GetJobRequest(job_id="pariss-1")), MARKETS)
 
 

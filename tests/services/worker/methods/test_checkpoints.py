@@ -177,7 +177,7 @@ async def test_a_changed_amount_breaks_new_receipts_or_else_the_next_checkpoint(
         with pytest.raises(ProofError, match=f"event {tip.sequence}"):
             check_receipt(await receipt_of(here))
         await pool.execute("DELETE FROM tree_leaf WHERE market_id = $1", market_id)
-        with pytest.raises(ProofError, match="not those of the earlier checkpoint"):
+        with pytest.raises(ProofError, match="do not match the earlier checkpoint"):
             await witness.look(here)
         assert not witness.rewinds
 

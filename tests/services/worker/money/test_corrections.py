@@ -79,7 +79,7 @@ async def test_a_delivery_is_taken_back_once_and_a_linked_job_has_its_fare(coop)
         assert (new.state, new.replaces.job_id, new.fare) == (job_pb.JOB_STATE_QUEUED, job_id, old.fare)
         assert (new.stops[0].place, new.stops[1].collect_minor_units) == (place_at(THERE), 3500)
 
-        with pytest.raises(WrongState, match="taken back already"):
+        with pytest.raises(WrongState, match="already been reversed"):
             await correct(here, "take_back_delivery", job_id)
         with pytest.raises(WrongState, match="only a completed job"):
             await here.do(Command(AddTipRequest(client_id="shop", job_id=job_id, minor_units=300)))

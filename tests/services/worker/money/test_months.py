@@ -190,7 +190,7 @@ async def test_nothing_is_settled_if_an_amount_has_changed_since_it_was_shown(co
         await here.serve()
         shown = await here.olu.month()
         await here.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **OLU))
-        with pytest.raises(CallError, match="nothing was settled, because the month of 'bo' has changed"):
+        with pytest.raises(CallError, match="nothing was settled, because the balance of 'bo' has changed"):
             await here.olu.settle_month(shown.month, shown.periods, "paid")
         assert await settled_periods(here) == set()
 
@@ -280,12 +280,12 @@ async def test_an_entry_is_reversed_once_and_its_month_is_open_again(coop, kind)
                 )
             )
 
-        with pytest.raises(CallError, match="of this person"):
+        with pytest.raises(CallError, match="for this person"):
             await reverse(cash.settle_sequence, "shop")
         for _ in range(2):
             await reverse(cash.settle_sequence, request_id="repeated")
         for sequence in (1, cash.settle_sequence, here.market.host.market.sequence):
-            with pytest.raises(CallError, match="is reversed already, or is no payment"):
+            with pytest.raises(CallError, match="is already reversed, or is not a payment"):
                 await reverse(sequence)
         assert (await here.open_amounts("2027-10"), await settled_periods(here)) == (before, set())
         assert {amount for month in MONTHS[1:3] for _, amount in await here.open_amounts(month)} <= {0}

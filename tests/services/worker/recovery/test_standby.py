@@ -174,7 +174,7 @@ async def test_a_damaged_log_is_reported_once_and_followed_once_it_is_sound(pool
         for _ in range(3):
             await dropped.wait()
             dropped.clear()
-    assert caplog.text.count("cannot be followed") == 1
+    assert caplog.text.count("failed and will be reloaded") == 1
 
     sound = events_pb.Event(sequence=damaged.sequence, time=damaged.time, data_accessed={"reader_id": "olu"})
     await pool.execute(query("rewrite_event"), market_id, [sound.sequence], [sound.SerializeToString()])

@@ -240,7 +240,7 @@ async def test_only_the_log_says_that_a_host_is_in_a_private_network(serving, ca
         await asyncio.gather(*served.host.webhooks._updates)
         assert (await served.paused()).failure == down.failure
     assert not receiver.attempts
-    assert caplog.text.count("A webhook of market") == 1
+    assert caplog.text.count("Webhook failed in market") == 1
     assert "is in a private network" in caplog.text
 
 

@@ -90,7 +90,7 @@ UNARY = {
         body=gzip.compress(bytes(50_000_000)),
     ),
     "a long body": Case(413, "resource_exhausted", "at most 65536 bytes", body=b" " * 70_000),
-    "no JSON": Case(400, "invalid_argument", "not JSON of gig.v1.GetJobRequest", body=b"{"),
+    "no JSON": Case(400, "invalid_argument", "not JSON for gig.v1.GetJobRequest", body=b"{"),
     "a misspelt required field": Case(400, "invalid_argument", "job_id: is required", body=b'{"jobid": "a"}'),
     "an unknown choice": Case(
         400,
@@ -99,7 +99,7 @@ UNARY = {
         path="/gig.v1.JobService/GetAvailability",
         body=b'{"kind": "RIDE"}',
     ),
-    "no protobuf": Case(400, "invalid_argument", "not a message", headers=BINARY, body=b"\xff\xff"),
+    "no protobuf": Case(400, "invalid_argument", "not a valid message", headers=BINARY, body=b"\xff\xff"),
     "a role without access": Case(403, "permission_denied", "roles", path="/gig.v1.OversightService/SetZones"),
     "GET": Case(405, "unknown", "with POST", method="GET"),
     "an unknown method": Case(404, "unimplemented", "/openapi.json", path="/gig.v1.JobService/GetJobs"),

@@ -85,7 +85,7 @@ async def test_a_waiting_job_is_retried_but_cannot_be_delayed(server, jobs, name
     job_id = (await jobs.PlaceJob(place_request(name, island))).job.job_id
     retry = partial(intervene, server, "RETRY_MATCHING", job_ids=[job_id])
     assert (await retry())["job"]["state"] == "JOB_STATE_QUEUED"
-    assert "delay: is only for" in (await retry(delay="300s"))["error"]
+    assert "delay: only applies to" in (await retry(delay="300s"))["error"]
 
 
 async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, island) -> None:
@@ -146,7 +146,7 @@ async def test_open_accounts_are_listed_settled_and_released(server, jobs, conne
     settle = partial(call, server, "OperationsService/SettleAccount", reason="asked for")
     hand_in = partial(settle, account="ACCOUNT_COURIER_CASH", direction="PAYMENT_DIRECTION_PERSON_PAYS")
     pay_out = partial(settle, account="ACCOUNT_CLIENT_CASH", direction="PAYMENT_DIRECTION_PLATFORM_PAYS")
-    with pytest.raises(RuntimeError, match=r"minor_units: must be at most \$90.00: no more is open"):
+    with pytest.raises(RuntimeError, match=r"minor_units: must be at most \$90.00, the open balance"):
         await hand_in(person_id=bo.courier_id, minor_units=9100, reference="R-1")
     settled = await hand_in(person_id=bo.courier_id, minor_units=4000, reference="R-1")
     assert settled["account"]["balance"]["minor_units"] == "-5000"
@@ -238,10 +238,10 @@ async def test_a_label_that_looks_like_markup_is_listed_as_it_is(server, jobs, n
 @pytest.mark.parametrize(
     ("arguments", "fault"),
     [
-        (["job", "cancel"], "name jobs by id, or select them"),
+        (["job", "cancel"], "either specify jobs by ID, or select them"),
         (["job", "cancel", "x", "--fault", "rain"], "known values: nobody, client, courier, platform"),
         (["job", "cancel", "--state", "lost"], "unknown value 'lost'"),
-        (["courier", "admit", "x", "--document", "licence:1:soon"], "write it as 2027-03-31"),
+        (["courier", "admit", "x", "--document", "licence:1:soon"], "use the format 2027-03-31"),
         (["job", "cancel", "--text", "\udcff"], "is not valid UTF-8"),
         (["job", "cancel", "--of-courier", "b o", "--zone", "z" * 101], "--of-courier: must"),
         (["job", "cancel", "--of-courier", "b o", "--zone", "z" * 101], "; --zone: must"),

@@ -78,7 +78,7 @@ async def test_a_new_policy_and_new_zones_apply_from_the_next_decision(own: Serv
         # A separate process reads a long document.
         long = collection(CITY, *grid(200, rule="queue"))
         with pytest.raises(
-            grpc.aio.AioRpcError, match=r"geojson: feature 200 .*: the name .* must not hold the character U\+D800"
+            grpc.aio.AioRpcError, match=r"geojson: feature 200 .*: the name .* must not contain the character U\+D800"
         ):
             await oversight.SetZones(
                 oversight_pb.SetZonesRequest(request_id="y", operator_id="op", geojson=long.replace("z199", r"z\ud800"))
@@ -100,7 +100,7 @@ async def test_a_new_policy_and_new_zones_apply_from_the_next_decision(own: Serv
         assert faulty.value.code() is grpc.StatusCode.INVALID_ARGUMENT
         message = faulty.value.details()
         assert all(f"feature {number} (bow{number}): invalid: Self-inter" in message for number in range(20)), message
-        assert "and 5 more faults" in message
+        assert "and 5 more errors" in message
 
         touching = square(0, 0, 1, name="touching")
         touching["geometry"]["coordinates"].append([[0.2, 0.2], [0.4, 0.4], [0.2, 0.2], [0.2, 0.2]])
@@ -138,7 +138,7 @@ async def test_operators_check_zones_before_they_publish_them_and_return_to_earl
         assert published.version > version
 
         draft.request_id = "v3"
-        with pytest.raises(grpc.aio.AioRpcError, match="other zones are in force by now") as late:
+        with pytest.raises(grpc.aio.AioRpcError, match="the zones have changed since you loaded them") as late:
             await oversight.SetZones(draft)
         assert late.value.code() is grpc.StatusCode.FAILED_PRECONDITION
 

@@ -110,7 +110,7 @@ async def test_a_pay_cut_is_previewed_and_needs_confirmation_at_a_terminal(pool,
             declined = await run(*command, typed="n\n")
             as_json = await run(*command, "--json")
 
-    assert (declined.exit_code, "nothing is published" in declined.stderr) == (1, True)
+    assert (declined.exit_code, "nothing was published" in declined.stderr) == (1, True)
     for text in ("2 of 2 (100 %)", "$30.00 before, $27.00 after (-$3.00)", "-$2.00", "short-run"):
         assert text in declined.stdout
     assert json.loads(as_json.stdout)["preview"]["couriers"][0]["pay"] == {"before": "2000", "after": "1800"}
@@ -127,7 +127,7 @@ async def test_a_market_keeps_its_time_zone_until_a_publication_names_another(po
 async def test_with_several_markets_a_command_names_one(postgres) -> None:
     async with serving(postgres, market=("paris", "lyon")) as server:
         unclear = await run("show", *at(server))
-        assert (unclear.exit_code, "name one" in unclear.stderr) == (2, True)
+        assert (unclear.exit_code, "specify one" in unclear.stderr) == (2, True)
         published = await run("publish", "colorado", "--operator", "olu", *at(server), "--market", "lyon")
         assert published.exit_code == 0, published.stderr
         for market_id, name in {"paris": "plain", "lyon": "colorado"}.items():
@@ -144,7 +144,7 @@ async def test_a_token_says_who_publishes(server) -> None:
 async def test_a_command_that_fails_prints_one_line(server, tmp_path) -> None:
     nobody = await run("show", "--target", "localhost:1")
     assert nobody.exit_code == 1
-    assert "no server responds" in nobody.stderr
+    assert "cannot reach a server" in nobody.stderr
     stranger = await run("show", "--target", server.target, "--data-dir", str(tmp_path))
     assert stranger.exit_code == 2
     assert f"the development key in {tmp_path}: set --data-dir to the server's" in stranger.stderr

@@ -50,7 +50,7 @@ async def test_an_operator_returns_to_an_earlier_moment_and_back(demo: DemoServe
     await expect(page.locator("body")).not_to_have_attribute("data-sequence", str(then))
     await expect(page.locator("#past-time")).to_have_text("now")
     await page.get_by_label("Date and time to show").fill("2001-01-01T03:00")
-    await expect(page.locator("#past-error")).to_contain_text("the market had not begun")
+    await expect(page.locator("#past-error")).to_contain_text("the market had not opened yet")
     await expect(page.locator("#past-time")).to_have_text("now")
 
 
