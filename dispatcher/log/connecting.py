@@ -27,7 +27,7 @@ SESSION_CHECKS = 2
 # The interval at which each host's timeline is polled.
 WATCH_EVERY_S = 0.5
 # SQLSTATE classes indicating that the database or pooler does not let this user read the timeline.
-NOT_SHOWN = ("0A", "26", "42", "55")
+TIMELINE_UNREADABLE_SQLSTATES = ("0A", "26", "42", "55")
 REPLACED = (
     "this primary was replaced by a promoted replica and is ignored: stop it or make it a replica. To switch back "
     "to it deliberately, stop all servers, workers and feeds, then start them again"
@@ -147,7 +147,7 @@ class Connector:
             if self._shows_timelines:
                 row = await connection.fetchrow(query("timeline"), timeout=self._limit_s)
         except asyncpg.PostgresError as error:
-            if str(error.sqlstate)[:2] not in NOT_SHOWN:
+            if str(error.sqlstate)[:2] not in TIMELINE_UNREADABLE_SQLSTATES:
                 raise
             self._shows_timelines = False
             log.warning("Cannot read the database timeline, so a replaced primary will not be detected: %s", error)

@@ -28,14 +28,14 @@ class PayTableCheck:
         log: A log reader that sees the same database snapshot as the tables.
         fault_count: The total number of discrepancies.
         first_faults: Descriptions of the first few discrepancies in each table.
-        waiting_events: The number of pay events that the server has not projected yet.
+        unprojected_events: The number of pay events that the server has not projected yet.
     """
 
     def __init__(self, connection: Connection, market_id: str, last_sequence: int) -> None:
         self.log = LogReader(connection, market_id)
         self.fault_count = 0
         self.first_faults: list[str] = []
-        self.waiting_events = 0
+        self.unprojected_events = 0
         self._connection = connection
         self._last_sequence = last_sequence
         self._events: list[events_pb.Event] = []
@@ -45,7 +45,7 @@ class PayTableCheck:
         if event.WhichOneof("body") not in _KINDS:
             return
         if event.sequence > self._last_sequence:
-            self.waiting_events += 1
+            self.unprojected_events += 1
             return
 
         self._events.append(event)

@@ -74,7 +74,7 @@ TEST_WRITE_BYTES = 1_800
 # The application_name of pooled sessions. A takeover only terminates sessions with this name.
 APPLICATION = "gig"
 
-# Maximum number of events per market in each ``read_news`` query.
+# Maximum number of events per market in each ``poll_logs`` query.
 NEWS_BATCH = 500
 
 LOST_EVENTS_MESSAGE = (
@@ -123,7 +123,7 @@ async def migrate(connection: Connection) -> None:
     """Apply pending migrations under an advisory lock, each in its own transaction. May raise OlderDatabase."""
     await connection.execute("SELECT pg_advisory_lock($1)", MIGRATION_LOCK)
     try:
-        await check_age(connection)
+        await check_schema_supported(connection)
 
         await connection.execute("CREATE TABLE IF NOT EXISTS migration (number int PRIMARY KEY)")
         done = {row["number"] for row in await connection.fetch("SELECT number FROM migration")}
@@ -136,7 +136,7 @@ async def migrate(connection: Connection) -> None:
         await connection.execute("SELECT pg_advisory_unlock($1)", MIGRATION_LOCK)
 
 
-async def check_age(database: Database) -> None:
+async def check_schema_supported(database: Database) -> None:
     """Raise OlderDatabase if the database or any of its logs predates version 0.3.0. An empty database is accepted."""
     if await database.fetchval("SELECT to_regclass('market')") is None:
         return
@@ -431,7 +431,7 @@ async def fetch_log_ends(database: Database) -> dict[str, tuple[int, int]]:
 
 
 @dataclass(frozen=True, slots=True)
-class LogNews:
+class LogUpdate:
     """A log's current position and the events that a copy of the market has yet to apply.
 
     Attributes:
@@ -452,7 +452,7 @@ class LogNews:
         return [LogReader.parse_event(market_id, sequence, body) for sequence, body in self.rows]
 
 
-async def read_news(database: Database, copies: Mapping[str, int], *, with_last: bool = False) -> dict[str, LogNews]:
+async def poll_logs(database: Database, copies: Mapping[str, int], *, with_last: bool = False) -> dict[str, LogUpdate]:
     """Fetch the next batch of events from each log, keyed by market ID.
 
     Args:
@@ -467,7 +467,7 @@ async def read_news(database: Database, copies: Mapping[str, int], *, with_last:
         rows = list(group)
         events = [(row["sequence"], row["body"]) for row in rows if row["sequence"] is not None]
         first = rows[0]
-        news[market_id] = LogNews(
+        news[market_id] = LogUpdate(
             first["last_sequence"], first["projected_sequence"], first["rewrite_sequence"], events
         )
     return news

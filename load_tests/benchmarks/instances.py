@@ -64,7 +64,7 @@ COLUMNS = {
 OWN_COLUMNS = ("late_pct", "courier_min_per_order", "round_ms_max")
 # The files that identify a directory as an MDRP, Ele.me or Rappi instance.
 MDRP_ORDERS = "orders.txt"
-JUDGED_FORMATS = {trace_format.files[0]: trace_format.name for trace_format in (ElemeFormat(), RappiFormat())}
+FORMAT_BY_MARKER_FILE = {trace_format.files[0]: trace_format.name for trace_format in (ElemeFormat(), RappiFormat())}
 
 # The published results for one day, keyed by solver.
 Peers = dict[str, dict[str, float]]
@@ -72,7 +72,7 @@ Peers = dict[str, dict[str, float]]
 
 def _find_instances(path: Path) -> list[Path]:
     """Return ``path`` itself if it is an instance, otherwise the instances in its subdirectories."""
-    names = (MDRP_ORDERS, *JUDGED_FORMATS)
+    names = (MDRP_ORDERS, *FORMAT_BY_MARKER_FILE)
     if any((path / name).is_file() for name in names):
         return [path]
     return sorted({file.parent for name in names for file in path.glob(f"*/{name}") if file.is_file()})
@@ -179,7 +179,7 @@ def _build_rows(result: Result, keys: Sequence[str]) -> Cells:
 
 def _read_day(path: Path) -> Instance | Trace:
     """Read an MDRP instance, or an Ele.me or Rappi day as a trace. Raises TraceError."""
-    for file, format_name in JUDGED_FORMATS.items():
+    for file, format_name in FORMAT_BY_MARKER_FILE.items():
         if (path / file).is_file():
             trace = read_trace(path, format_name=format_name)
             require_requests(trace)

@@ -183,7 +183,7 @@ async def _measure_snapshot_lags(folder: Path, snapshots: int) -> dict[str, dict
 
     try:
         await host.start()
-        await host.runtime.current_tables()
+        await host.runtime.wait_for_projections()
 
         maker = Snapshots(host.runtime, host.snapshots, postgres.dsn)
         snapshot_lags, seconds = await _sample_loop_lag(_take_snapshots(host, maker, snapshots))
@@ -201,7 +201,7 @@ async def _take_snapshots(host: MarketHost, maker: Snapshots, snapshots: int) ->
             events_pb.DataAccessed(reader_id="bench", role="operator", method="bench", subject_ids=(str(number),))
         )
         await host.runtime.submit(command, lambda _market: None)
-        await host.runtime.current_tables()
+        await host.runtime.wait_for_projections()
         await maker.save(host.market.sequence)
 
 

@@ -142,7 +142,7 @@ class Design:
         subject, reference = (variation * (side.rows @ self.matrix > 0) for side in (pair.subject, pair.reference))
         return np.asarray(subject / subject.sum() - reference / reference.sum())
 
-    def find_twin(self, name: str, pair: Comparison, gram: Floats) -> str | None:
+    def find_confounder(self, name: str, pair: Comparison, gram: Floats) -> str | None:
         """Return the attribute or variables that a comparison is confounded with, or None."""
         contrast = self.build_contrast(name, pair, gram)
 

@@ -100,7 +100,7 @@ def judge_attribute(model: Model, name: str, tail: float) -> Finding:
     required: list[Finding] = []
     optional: list[Finding] = []
     for pair in pairs:
-        if twin := design.find_twin(name, pair, model.gram):
+        if twin := design.find_confounder(name, pair, model.gram):
             summary = f"In these data, {name} cannot be told apart from {twin}. Remove one of them, and audit again."
             finding = Finding(Verdict.TOO_LITTLE_DATA, summary)
         else:

@@ -11,7 +11,7 @@ from typing import Any, Final
 from nats.aio.client import Client
 
 from dispatcher.log.connecting import Connector
-from dispatcher.log.store import COMMAND_LIMIT_S, check_age
+from dispatcher.log.store import COMMAND_LIMIT_S, check_schema_supported
 from services.cluster.bus.nats_bus import announce_process
 from services.feed import streams
 from services.feed.checkpoints import Checkpoints
@@ -48,7 +48,7 @@ async def run_feed(settings: ClusterSettings, markets: Collection[str], form: Fo
         database = Connector(settings.database_url)
         pool = await database.pool(min_size=1, max_size=DATABASE_CONNECTIONS, command_timeout=COMMAND_LIMIT_S)
         try:
-            await check_age(pool)
+            await check_schema_supported(pool)
             feed = Feed(pool, target, FeedMetrics(registry), markets)
             async with (
                 serve_status(settings.http_address, registry, lambda: feed.ready) as port,

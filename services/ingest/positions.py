@@ -78,7 +78,7 @@ class Positions:
         self._heard_ms: Ints = np.zeros(0, np.int64)
         self._loaded_ms = 0
         # The same, but counting only apps that can show offers. Trackers, which only send positions, are excluded.
-        self._called_ms: Ints = np.zeros(0, np.int64)
+        self._app_contact_ms: Ints = np.zeros(0, np.int64)
 
         self.index = LiveIndex()
         self.trail = PositionTrail()
@@ -105,7 +105,7 @@ class Positions:
         self._loaded_ms = now_ms
         self._grow()
         self._heard_ms.fill(now_ms)
-        self._called_ms.fill(now_ms)
+        self._app_contact_ms.fill(now_ms)
 
         ids = list(courier_ids)
         numbers = queries.courier_numbers(market, ids)
@@ -133,7 +133,7 @@ class Positions:
 
         self._heard_ms[number] = self._clock.now() // 1000
         if not from_tracker:
-            self._called_ms[number] = self._heard_ms[number]
+            self._app_contact_ms[number] = self._heard_ms[number]
 
     def heard_ms(self, number: int) -> int:
         """Return when the server last heard from a courier, in Unix milliseconds of market time."""
@@ -157,7 +157,7 @@ class Positions:
         oldest_ms = (now_us - limit_us) // 1000
 
         unreachable_numbers = []
-        for number in numbers[self._called_ms[numbers] < oldest_ms].tolist():
+        for number in numbers[self._app_contact_ms[numbers] < oldest_ms].tolist():
             courier_id = self._courier_id(number)
             if not self._is_in_grace(courier_id) and not self._subscriptions(courier_id):
                 unreachable_numbers.append(number)
@@ -166,9 +166,9 @@ class Positions:
     def _grow(self) -> None:
         """Grow the contact time arrays to cover every courier in the market."""
         count = len(queries.numbers_by_id(self._market())) + 1  # courier numbers start at 1
-        if count > self._called_ms.size:
+        if count > self._app_contact_ms.size:
             self._heard_ms = np.append(self._heard_ms, np.full(count, self._loaded_ms))
-            self._called_ms = np.append(self._called_ms, np.full(count, self._loaded_ms))
+            self._app_contact_ms = np.append(self._app_contact_ms, np.full(count, self._loaded_ms))
 
     def find_old_positions(self, now_us: int) -> frozenset[int]:
         """Return the numbers of online couriers whose position is too old for matching."""
@@ -242,7 +242,7 @@ class Positions:
         now_ms = self._clock.now() // 1000
         self._grow()
         self._heard_ms[body.courier_number] = now_ms
-        self._called_ms[body.courier_number] = now_ms
+        self._app_contact_ms[body.courier_number] = now_ms
         self.intake.ignored_batches.pop(body.courier_number, None)
 
         earlier_ms = timestamp_us(body.position_time) // 1000

@@ -388,7 +388,7 @@ class MarketHost:
 
     def _build_memory(self, loaded: LoadedMarket, generation: int) -> Memory:
         market = loaded.market
-        market.use_phones(self.positions.phones)
+        market.enable_gps_checks(self.positions.phones)
         market.use_roads(self.runtime.routes.roads)
 
         return Memory(

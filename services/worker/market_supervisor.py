@@ -57,7 +57,7 @@ from services.worker.methods.policy_previews import PolicyPreviews
 from services.worker.methods.rating_service import RatingService
 from services.worker.methods.tracking import Tracker
 from services.worker.methods.transparency_service import TransparencyService
-from services.worker.methods.writes import is_ordinary, write
+from services.worker.methods.writes import has_generic_handler, write
 from services.worker.methods.zones import ZoneReader
 from services.worker.privacy.erasures import Erasures
 from services.worker.privacy.retention import Retention
@@ -94,7 +94,9 @@ _WITH_FUNCTION: Mapping[str, type[Any]] = {
     if hasattr(service, to_python_name(method))
 }
 # The methods served by the generic ``write`` handler.
-_ORDINARY_METHODS = {path for path, method in METHODS.items() if path not in _WITH_FUNCTION and is_ordinary(method)}
+_GENERIC_METHODS = {
+    path for path, method in METHODS.items() if path not in _WITH_FUNCTION and has_generic_handler(method)
+}
 # The paginated list methods that clients can call.
 _PAGED_METHODS = {
     path
@@ -104,7 +106,7 @@ _PAGED_METHODS = {
 }
 # Connect, the courier's stream, is handled by Connection instead.
 require_exhaustive(
-    {*_WITH_FUNCTION, *_ORDINARY_METHODS}, METHODS, "rules and functions of methods", without={"CourierService/Connect"}
+    {*_WITH_FUNCTION, *_GENERIC_METHODS}, METHODS, "rules and functions of methods", without={"CourierService/Connect"}
 )
 
 
@@ -146,7 +148,7 @@ class MarketWorker:
 
         by_class = {type(service): service for service in services}
         self._methods: dict[str, Callable[[Call[Any]], Any]] = {}
-        for path in _ORDINARY_METHODS:
+        for path in _GENERIC_METHODS:
             self._methods[path] = partial(write, GetMessageClass(METHODS[path].output_type), runtime)
         for path, service_class in _WITH_FUNCTION.items():
             self._methods[path] = getattr(by_class[service_class], to_python_name(METHODS[path]))

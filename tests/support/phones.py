@@ -53,7 +53,9 @@ class PhoneBench(MarketHarness):
         self._trail = PositionTrail()
         self.market.use_roads(self.roads)
         self._fix: PositionUpdate | None = None
-        self.market.use_phones(Phones(lambda _: self._trail.get_sightings(1), self._positions_e7, lambda _: self._fix))
+        self.market.enable_gps_checks(
+            Phones(lambda _: self._trail.get_sightings(1), self._positions_e7, lambda _: self._fix)
+        )
 
     def _positions_e7(self, numbers: Ints) -> tuple[Ints, Ints]:
         return np.full(numbers.size, to_e7(self.at[0])), np.full(numbers.size, to_e7(self.at[1]))

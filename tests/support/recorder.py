@@ -138,7 +138,7 @@ def events_offline(kept: Record) -> list[events_pb.Event]:
     scheduler = Scheduler(market, kept.start_us)
     market.apply(kept.opening)
     positions: Any = RecordedPositions(kept)
-    market.use_phones(Phones(positions.trail, positions.positions_e7, positions.seen))
+    market.enable_gps_checks(Phones(positions.trail, positions.positions_e7, positions.seen))
     made: list[events_pb.Event] = []
     opened: Round | None = None
 

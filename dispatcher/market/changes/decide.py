@@ -21,7 +21,7 @@ from dispatcher.market.changes.jobs import (
     check_edit,
     compute_min_delay_us,
     edit_job,
-    keep_promise,
+    extend_promise_if_needed,
     limit_prices,
     plan_after_change,
     promise_from_now,
@@ -59,7 +59,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.disclosure import disclose_to_client
 from dispatcher.market.travel.plans import route_metres
-from dispatcher.market.travel.roads import lacked_router, lacks_route
+from dispatcher.market.travel.roads import lacks_route, used_routing_fallback
 from dispatcher.pricing.prices import append_line, count_follow_up, get_applied_surge, set_prices
 from dispatcher.pricing.tariffs import Rates
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -290,7 +290,7 @@ def _check_and_edit(
 
     reorder = not edit.is_minor and changes_route
     plan = plan_after_change(state, edit.job, visible_position, now_us, reorder=reorder)
-    keep_promise(state, edit, plan, now_us)
+    extend_promise_if_needed(state, edit, plan, now_us)
     return edit, plan
 
 
@@ -318,7 +318,7 @@ def _rebuild_quoted_edit(
 
     # Accept any difference if the router was unavailable, because the prices may be based on different measurements.
     is_near = _is_near(fare, edit.job.fare, fare_rates) and _is_near(pay, edit.job.pay, pay_rates)
-    if not (is_near or lacked_router(state.roads, edit.job)):
+    if not (is_near or used_routing_fallback(state.roads, edit.job)):
         text = "the courier's route is no longer the one that was priced: ask for a new price"
         raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)
 

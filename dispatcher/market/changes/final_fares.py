@@ -21,7 +21,7 @@ from dispatcher.market.changes.jobs import (
 from dispatcher.market.job_model.stops import LAST, count_passed_stops, get_route, to_point
 from dispatcher.market.payments.odometer import find_nearest_position
 from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_job
-from dispatcher.market.shared.late_work import find_courier_part, keep_late_fare
+from dispatcher.market.shared.late_work import find_courier_work, keep_late_fare
 from dispatcher.market.state.changes import ASKED, MADE, WITHDRAWN
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -49,7 +49,7 @@ def reprice_ride(state: MarketState, request: RepriceRideRequest, context: Conte
         job = get_picked_up_job(state, request.job_id, request.courier_id, "its final fare")
     except (NotFound, NotYours, WrongState):
         job = get_job_or_past(state, request.job_id, context.past)
-        work = find_courier_part(state, job, request.courier_id)
+        work = find_courier_work(state, job, request.courier_id)
         if work is None or job.job_id in state.couriers[request.courier_id].job_ids:
             raise
         _check_request(state, job, request)

@@ -456,7 +456,7 @@ def plan_after_change(
     return find_changed_plan(state, state.jobs[new_job.job_id], planned_job, position_delta, now_us, **options)
 
 
-def keep_promise(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> None:
+def extend_promise_if_needed(state: MarketState, edit: Edit, plan: Plan | None, now_us: int) -> None:
     """Extend the promise if needed to keep it achievable after a change, unless the client has set a deadline."""
     job = edit.job
     if plan is not None and not edit.is_minor:

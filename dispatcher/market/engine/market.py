@@ -219,7 +219,7 @@ class Market:
             raise NotFound("request", request_key.name[-1])
         return earlier.sequence
 
-    def use_phones(self, phones: Phones) -> None:
+    def enable_gps_checks(self, phones: Phones) -> None:
         """Start checking work against GPS data from ``phones``, holding any money that the data does not support."""
         self.state.phones = phones
 

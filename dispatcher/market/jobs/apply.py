@@ -428,7 +428,7 @@ def job_completed(state: MarketState, event: Event) -> None:
     _reach_last_stop(state, job, step_time, body)
     end_stop(job, job.stops[LAST], step_time)
     if job.stops[LAST].HasField("arrive_time") and is_timed(body):
-        stop_times.learn_handover(state, job, occurred_us(body, state.time_us))
+        stop_times.learn_dropoff(state, job, occurred_us(body, state.time_us))
 
     actor = lifecycle.OPERATOR if body.occurred.by_operator else lifecycle.COURIER
     end_job(state, event, body.job_id, lifecycle.COMPLETED, actor, reason="", body=body)

@@ -53,13 +53,13 @@ from dispatcher.market.jobs.reports import (
     FAILED,
     PICKED_UP,
     STEPS_AT_FIRST,
+    attribute_report_to_dropoff,
     build_skipped_reports,
     build_stop_report,
     check_cash_reason,
     draft_cash,
     is_seen_at,
     keep_late_report,
-    name_former_stop,
 )
 from dispatcher.market.payments.odometer import build_reach, get_trail
 from dispatcher.market.payments.tips_and_expenses import draft_cash_tip
@@ -151,7 +151,7 @@ def report_progress(state: MarketState, request: ReportProgressRequest, context:
     try:
         job = get_held_job(state, progress.job_id, request.courier_id)
         if job.follow_up.called_off_by:
-            progress = name_former_stop(job, progress, context, context.live.clock_offset_us(job.courier_id))
+            progress = attribute_report_to_dropoff(job, progress, context, context.live.clock_offset_us(job.courier_id))
         report = read_report(state, job, progress)
     except (NotFound, NotYours, WrongState):
         if keep_late_report(state, request, context):

@@ -11,7 +11,7 @@ from dispatcher.core.times import timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import BETWEEN, LAST, find_latest_attempt, format_stop_name, get_stop
 from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_job
-from dispatcher.market.shared.late_work import find_courier_part
+from dispatcher.market.shared.late_work import find_courier_work
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from gig.v1 import events_pb2 as events_pb
@@ -50,7 +50,7 @@ def add_proof(state: MarketState, request: commands.AddProof, context: Context) 
     is_own = job.courier_id == request.courier_id
     has_finished = lifecycle.is_completed_by_courier(job)
     is_regular = is_own and (job.state in lifecycle.HELD or has_finished)
-    if is_regular or not find_courier_part(state, job, request.courier_id):
+    if is_regular or not find_courier_work(state, job, request.courier_id):
         get_picked_up_job(state, job.job_id, request.courier_id, "a proof")  # raises unless the job is picked up
 
     stop = find_latest_attempt(job, get_stop(job, proof.stop)) if proof.stop else job.stops[LAST]

@@ -26,7 +26,7 @@ from dispatcher.market.job_model.stops import (
 )
 from dispatcher.market.payments.odometer import JITTER_M
 from dispatcher.market.shared.job_checks import get_job_or_past
-from dispatcher.market.shared.late_work import draft_late_reports, find_courier_part, view_as_reported
+from dispatcher.market.shared.late_work import draft_late_reports, find_courier_work, view_as_reported
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context
@@ -139,7 +139,7 @@ def draft_cash(job: job_pb.Job, reports: Iterable[StopReport], drafts: Drafts) -
 # --- Resolving a report's stop
 
 
-def name_former_stop(
+def attribute_report_to_dropoff(
     job: job_pb.Job, progress: courier_pb.Progress, context: Context, clock_offset_us: int = 0
 ) -> courier_pb.Progress:
     """Attribute a report with no stop to the drop-off if the sender seems unaware that the job was called off.
@@ -217,7 +217,7 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
     progress = request.progress
     courier_id = request.courier_id
     job = get_job_or_past(state, progress.job_id, context.past)
-    work = find_courier_part(state, job, courier_id)
+    work = find_courier_work(state, job, courier_id)
     if work is None:
         return False
 
@@ -226,7 +226,7 @@ def keep_late_report(state: MarketState, request: courier_pb.ReportProgressReque
     if progress.HasField("occurred_time"):
         at_us = min(timestamp_us(progress.occurred_time) + offset_us, at_us)
 
-    progress = name_former_stop(job, progress, context, offset_us)
+    progress = attribute_report_to_dropoff(job, progress, context, offset_us)
     reported_job = view_as_reported(job, work)
     resumed_job = remove_call_off(reported_job)
     if progress.stop == resumed_job.stops[LAST].stop_id:  # the fare was due at the original drop-off

@@ -13,7 +13,7 @@ from dispatcher.market.shared.conduct import end_unfounded_watches, recheck_old_
 from dispatcher.market.shared.reservations import reschedule
 from dispatcher.market.shared.updates import (
     add_earnings,
-    keep_from_courier,
+    exclude_unassigned_courier,
     open_online_period,
     push_period,
     update_plan_columns,
@@ -58,7 +58,7 @@ def operator_acted(state: MarketState, event: Event) -> None:
 
     if kind in _UNASSIGNING_KINDS and courier_id in state.couriers:
         for job_id in job_ids:
-            keep_from_courier(state, state.jobs[job_id], courier_id)
+            exclude_unassigned_courier(state, state.jobs[job_id], courier_id)
 
     is_resolved = kind == transparency_pb.INTERVENTION_KIND_MARK_RESOLVED
     corrects_bill = body.HasField("work_time")

@@ -20,7 +20,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import Step, build_release_event, next_state
 from dispatcher.market.job_model.stops import FIRST, to_point, to_stop_key
 from dispatcher.market.jobs.decide import place_again
-from dispatcher.market.reservations.steps import check_courier, reserve_by_hand, take_reservation
+from dispatcher.market.reservations.steps import check_courier, pin_to_courier, take_reservation
 from dispatcher.market.rounds.assigned import mark_if_assigned
 from dispatcher.market.rounds.offers import (
     accept,
@@ -450,7 +450,7 @@ def withdraw_open_offers(state: MarketState, offer_ids: Iterable[str], drafts: D
 def reserve(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> None:
     """Pin a job to the chosen courier."""
     _check_evidence(request.assignment)
-    reserve_by_hand(state, job, request, context)
+    pin_to_courier(state, job, request, context)
 
 
 def draft_offer(

@@ -39,7 +39,7 @@ from dispatcher.market.payments.rebilling import (
 from dispatcher.market.payments.settlement import hold_new_bill
 from dispatcher.market.shared.interventions import get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import get_job_or_past
-from dispatcher.market.shared.late_work import find_courier_part, find_meter, is_about_bill, list_waiting_expenses
+from dispatcher.market.shared.late_work import find_courier_work, find_meter, is_about_bill, list_waiting_expenses
 from dispatcher.market.state.changes import forget_courier
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -101,7 +101,7 @@ def _get_waiting_reports(
     state: MarketState, request: InterveneRequest, context: Context
 ) -> tuple[job_pb.Job, InterruptedJob]:
     job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
-    late_work = find_courier_part(state, job, request.completion.courier_id or find_first_reporter(state, job.job_id))
+    late_work = find_courier_work(state, job, request.completion.courier_id or find_first_reporter(state, job.job_id))
     if late_work is None or not late_work.waiting:
         raise WrongState("NO_REPORT", f"no report for job {job.job_id!r} is awaiting a decision", job_id=job.job_id)
 

@@ -29,15 +29,15 @@ from dispatcher.market.jobs.reports import (
     FAILED,
     GIVING_UP,
     adds_information,
+    attribute_report_to_dropoff,
     build_stop_report,
-    name_former_stop,
     prepend_skipped_reports,
 )
 from dispatcher.market.jobs.resumption import can_return, return_job
 from dispatcher.market.operations.late_reports import accept_reports, find_first_reporter, prepare_late_work
 from dispatcher.market.shared.interventions import check_reason, get_job_fields, record_intervention
 from dispatcher.market.shared.job_checks import check_at_most, get_job_or_past
-from dispatcher.market.shared.late_work import find_courier_part, find_meter, view_as_reported
+from dispatcher.market.shared.late_work import find_courier_work, find_meter, view_as_reported
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -67,7 +67,7 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
     _check_held(job, completion.courier_id)
     progress = _build_progress(request)
     if completion.HasField("meter_minor_units"):
-        _check_meter(state, job, completion, find_courier_part(state, job, job.courier_id))
+        _check_meter(state, job, completion, find_courier_work(state, job, job.courier_id))
         job = copy_message(job)
         set_final_fare(job, completion.meter_minor_units)
     report = read_report(state, job, progress, "completion")
@@ -169,10 +169,10 @@ def _add_late_step(
     """
     completion = request.completion
     now_us = context.now_us
-    progress = name_former_stop(job, _build_progress(request), context)
+    progress = attribute_report_to_dropoff(job, _build_progress(request), context)
     holder_id = job.courier_id if job.HasField("assign_time") else ""
     courier_id = completion.courier_id or holder_id or find_first_reporter(state, job.job_id)
-    late_work = find_courier_part(state, job, courier_id)
+    late_work = find_courier_work(state, job, courier_id)
     if late_work is None:
         return None
 

@@ -119,7 +119,7 @@ class JobTrail:
         trip_m = self._legs_m(self._last_stop)
         return trip_m > 0 and trip_m - self._driven_m(self._last_stop) < 1
 
-    def is_next_door(self) -> bool:
+    def is_plausible_short_trip(self) -> bool:
         """Return whether the trip is too short to verify, but the courier was at the stop and the time is plausible."""
         is_short = self.job.trip_distance_metres <= 2 * MIN_LEG_M and not self._legs_m(self._last_stop)
         return (

@@ -382,8 +382,8 @@ def _check_fare(
 
     # A second attempt or return relies on the courier's claim that nobody was there, so it needs full evidence.
     if not by_operator:
-        is_driven = is_done and (finding.share == 1 or trail.is_next_door())
-        is_supported = is_driven and _has_paused(job, at_us)
+        is_driven = is_done and (finding.share == 1 or trail.is_plausible_short_trip())
+        is_supported = is_driven and _waited_for_windows(job, at_us)
         if not is_supported and bill.withhold(job.follow_up.pay_minor_units, job.follow_up.fare_minor_units):
             _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_FOLLOW_UP, 0)
 
@@ -396,7 +396,7 @@ def _check_fare(
         bill.withhold(body.pay_waiting.minor_units, body.fare_waiting.minor_units, WAITING)
 
 
-def _has_paused(job: job_pb.Job, last_us: int) -> bool:
+def _waited_for_windows(job: job_pb.Job, last_us: int) -> bool:
     """Return whether the courier waited for the time window of every stop after the pickup, e.g. a second attempt."""
     for stop in get_route(job)[1:]:
         ended_us = timestamp_us(stop.end_time) or last_us

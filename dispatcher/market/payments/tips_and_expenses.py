@@ -13,7 +13,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import compute_unpaid
 from dispatcher.market.job_model.stops import LAST
 from dispatcher.market.shared.job_checks import get_job_or_past, get_picked_up_job
-from dispatcher.market.shared.late_work import draft_late_reports, find_courier_part, list_waiting_expenses
+from dispatcher.market.shared.late_work import draft_late_reports, find_courier_work, list_waiting_expenses
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
@@ -105,7 +105,7 @@ def add_expense(state: MarketState, request: AddExpenseRequest, context: Context
     try:
         _check_expense_time(state, job, request, context.now_us)
     except (NotFound, NotYours, WrongState):
-        work = find_courier_part(state, job, request.courier_id)
+        work = find_courier_work(state, job, request.courier_id)
         is_own_end = job.courier_id == request.courier_id and job.ended_by == lifecycle.COURIER
         if work is None or is_own_end or job.job_id in state.couriers[request.courier_id].job_ids:
             raise

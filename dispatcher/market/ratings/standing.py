@@ -87,7 +87,7 @@ def change_standing_by_human(state: MarketState, change: rating_pb.StandingChang
     """Apply a human's decision and return its ID. Restricted or ended accounts are taken offline."""
     decision_id = _change_standing(state, change, now_us, drafts)
 
-    courier_id = state.standing.former_names.present_id(change.person_id)
+    courier_id = state.standing.former_names.resolve_current_id(change.person_id)
     is_restricted = change.after in (policy_pb.STANDING_LEVEL_RESTRICTED, policy_pb.STANDING_LEVEL_ENDED)
     if is_restricted:
         end_employee_pins(state, courier_id, drafts)

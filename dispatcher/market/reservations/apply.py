@@ -16,7 +16,12 @@ from dispatcher.market.shared.reservations import (
     reopen,
     schedule_next_decision,
 )
-from dispatcher.market.shared.updates import exclude_courier, get_job_for_update, keep_from_courier, note_setback
+from dispatcher.market.shared.updates import (
+    exclude_courier,
+    exclude_unassigned_courier,
+    get_job_for_update,
+    note_setback,
+)
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.offers import ClosedOffer
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -85,7 +90,9 @@ def reservation_ended(state: MarketState, event: Event) -> None:
         note_setback(state, body.job_id, body.courier_id, body.reason)
     if body.cause in _EXCLUDING_CAUSES:
         exclude_courier(state, body.job_id, body.courier_id)
-        keep_from_courier(state, state.jobs[body.job_id], body.courier_id)  # stop the plan from giving it back to them
+        exclude_unassigned_courier(
+            state, state.jobs[body.job_id], body.courier_id
+        )  # stop the plan from giving it back to them
 
     job = get_job_for_update(state, body.job_id, event)
     if body.postings.legs:

@@ -284,7 +284,7 @@ def take_reservation(
     end_reservation_or_offer(state, job, events_pb.RESERVATION_END_UNASSIGNED, BY_OPERATOR, drafts)
 
 
-def reserve_by_hand(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> None:
+def pin_to_courier(state: MarketState, job: job_pb.Job, request: InterveneRequest, context: Context) -> None:
     """Pin a scheduled job to a courier, regardless of their other jobs.
 
     Any existing reservation or open reservation offer for the job is cancelled.

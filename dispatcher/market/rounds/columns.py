@@ -357,7 +357,7 @@ def list_excluded_pairs(
         client_id = state.jobs[job_id].client_id
         blocked_ids = (
             client_id,
-            *map(state.standing.former_names.present_id, state.standing.blocked_couriers(client_id)),
+            *map(state.standing.former_names.resolve_current_id, state.standing.blocked_couriers(client_id)),
         )
         pairs += [(index, name, EligibilityFilter.BLOCKED) for name in blocked_ids if name in state.courier_index]
 

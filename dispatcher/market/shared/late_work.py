@@ -27,7 +27,7 @@ COMPLETED = courier_pb.PROGRESS_STEP_COMPLETED
 MAX_REPORT_VERSIONS = 3
 
 
-def find_courier_part(state: MarketState, job: job_pb.Job, courier_id: str) -> InterruptedJob | None:
+def find_courier_work(state: MarketState, job: job_pb.Job, courier_id: str) -> InterruptedJob | None:
     """Return a copy of the courier's work record for a job, or None if it was never assigned to them."""
     interrupted = state.incidents.find_interrupted(job.job_id, courier_id)
     if job.courier_id != courier_id or not job.HasField("assign_time"):

@@ -343,7 +343,7 @@ def exclude_courier(state: MarketState, job_id: str, courier_id: str, *, unconfi
     exclusions[courier_id] = Exclusion(exclusion.until_us, exclusion.times, unconfirmed)
 
 
-def keep_from_courier(state: MarketState, job: job_pb.Job, courier_id: str) -> None:
+def exclude_unassigned_courier(state: MarketState, job: job_pb.Job, courier_id: str) -> None:
     """Temporarily stop offering a job to the courier it was taken from, without counting this as a decline.
 
     For a scheduled job, the backoff starts when the job joins the queue.

@@ -102,7 +102,7 @@ class FormerNames:
         """Unlink a courier's ID from their pseudonyms when they are erased again."""
         self.couriers = {pseudonym: name for pseudonym, name in self.couriers.items() if name != courier_id}
 
-    def present_id(self, courier_id: str) -> str:
+    def resolve_current_id(self, courier_id: str) -> str:
         """Map a returning courier's pseudonym to their current ID. Any other ID is returned unchanged."""
         return self.couriers.get(courier_id, courier_id)
 

@@ -177,7 +177,7 @@ def _measure_street_distances(roads: Roads, query: RouteQuery, route: Route | No
     return table.street_distance_m(*query.start), table.street_distance_m(*query.end)
 
 
-def lacked_router(roads: Roads, job: job_pb.Job) -> bool:
+def used_routing_fallback(roads: Roads, job: job_pb.Job) -> bool:
     """Return whether a job's trip fell back to the table or a straight line even though its profile has a router."""
     is_fallback = job.trip_source in (job_pb.TRIP_SOURCE_TABLE, job_pb.TRIP_SOURCE_STRAIGHT_LINE)
     return is_fallback and get_priced_profile(roads, job) in roads.router_profiles

@@ -234,7 +234,7 @@ def _learn_preparation(state: MarketState, job: job_pb.Job, waited_until_us: int
     state.learned.times[PREPARATION].add(group, observation, state.time_us, prior_s)
 
 
-def learn_handover(state: MarketState, job: job_pb.Job, ended_us: int) -> None:
+def learn_dropoff(state: MarketState, job: job_pb.Job, ended_us: int) -> None:
     """Record a drop-off's duration from the reported arrival, unless a time window or service time accounts for it."""
     visit = state.visits[job.job_id][LAST]
     arrived_us = timestamp_us(job.stops[LAST].arrive_time)

@@ -36,7 +36,7 @@ class AckLog:
     # The client ID of each acknowledged cancellation, keyed by job ID.
     cancelled: dict[str, str] = field(default_factory=dict)
     # Acknowledged offer answers and progress reports.
-    courier_lines: list[Ack] = field(default_factory=list)
+    courier_acks: list[Ack] = field(default_factory=list)
     # Counts of rejected requests, keyed by error message.
     refused: dict[str, int] = field(default_factory=dict)
     without_response: int = 0
@@ -47,7 +47,7 @@ class AckLog:
             yield {"kind": "placed", "client_id": client_id, "request_id": request_id, "job_id": job_id}
         for job_id, client_id in self.cancelled.items():
             yield {"kind": "cancelled", "client_id": client_id, "job_id": job_id}
-        yield from self.courier_lines
+        yield from self.courier_acks
 
     def record_failure(self, error: CallError) -> None:
         """Count a failed request as either unanswered or rejected. Rejections are grouped by error message."""
@@ -62,7 +62,7 @@ class AckLog:
         """Record an acknowledged courier message if it is expected to appear in the event log."""
         line = to_ack(courier_id, message)
         if line is not None:
-            self.courier_lines.append(line)
+            self.courier_acks.append(line)
 
 
 def strip_ids(message: str) -> str:

@@ -399,7 +399,7 @@ class TraceReplay(Simulation):
         courier.serving = True
 
         if stop.purpose == BETWEEN:
-            self._serve_between(courier, stop, now)
+            self._serve_intermediate_stop(courier, stop, now)
             return
 
         if stop.purpose != PICKUP:
@@ -428,7 +428,7 @@ class TraceReplay(Simulation):
 
         self._run_at(ready_us, now, lambda at_us: self._pick_up(courier, pickups, at_us))
 
-    def _serve_between(self, courier: SimulatedCourier, stop: StopKey, now: int) -> None:
+    def _serve_intermediate_stop(self, courier: SimulatedCourier, stop: StopKey, now: int) -> None:
         """Wait until an intermediate stop's time window opens, serve the stop, and report it when the work is done."""
         visit = queries.visit(self.market, stop)
         self._report(courier, stop, ARRIVED, now)

@@ -161,8 +161,8 @@ async def check(
     if tables and tables.fault_count:
         fault_count += tables.fault_count
         first_faults += [*tables.first_faults, REBUILD_TABLES]
-    if tables and tables.waiting_events:
-        warn(f"the last {pluralise(tables.waiting_events, 'event')} with pay may not be projected yet: check again")
+    if tables and tables.unprojected_events:
+        warn(f"the last {pluralise(tables.unprojected_events, 'event')} with pay may not be projected yet: check again")
 
     if as_json:
         summary = {

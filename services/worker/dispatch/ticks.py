@@ -70,7 +70,7 @@ class Ticks:
                 continue
             with self._report_errors(loop):
                 if chore is Chore.DUE:
-                    await self._runtime.routes.retry_with_routes(partial(self._meet_deadlines, now))
+                    await self._runtime.routes.retry_with_routes(partial(self._process_due_deadlines, now))
                     now = max(now, self._runtime.market.time_us)  # commands may have run during the await
                 elif self._memory().scheduler.is_due(chore, now):
                     self._carry_out(
@@ -136,7 +136,7 @@ class Ticks:
 
     # --- deadlines
 
-    async def _meet_deadlines(self, now: int, may_wait: bool) -> None:
+    async def _process_due_deadlines(self, now: int, may_wait: bool) -> None:
         """Process the deadlines that are due, and quarantine any that fail.
 
         If ``may_wait`` is true, raise RoutesMissing when a series' next job needs routes that are not fetched yet.

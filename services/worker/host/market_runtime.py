@@ -170,7 +170,7 @@ class MarketRuntime:
 
     async def _fetch_job_with_events(self, job_id: str) -> PastJob | None:
         """Fetch a job and its events from the projections, even if it is in memory. Return None if it is not found."""
-        pool = await self.current_tables()
+        pool = await self.wait_for_projections()
         job = await lookups.get_job(pool, self.market_id, job_id)
         if job is None:
             return None
@@ -183,7 +183,7 @@ class MarketRuntime:
         if job_id in queries.jobs(self.market):
             return None
 
-        pool = await self.current_tables()
+        pool = await self.wait_for_projections()
         job = await lookups.get_job(pool, self.market_id, job_id)
         if job is None:
             return None
@@ -213,7 +213,7 @@ class MarketRuntime:
         # If the job is not in memory, there is no need to wait for pending events to be committed.
         job = await self.read(view) if job_id in queries.jobs(self._readable_market()) else None
         if job is None:
-            job = await lookups.get_job(await self.current_tables(), self.market_id, job_id)
+            job = await lookups.get_job(await self.wait_for_projections(), self.market_id, job_id)
         if job is None:
             raise NotFound("job", job_id)
         return job
@@ -292,7 +292,7 @@ class MarketRuntime:
             return preparation
         return self.market.decide(command, now_us)
 
-    async def current_tables(self) -> asyncpg.Pool:
+    async def wait_for_projections(self) -> asyncpg.Pool:
         """Return the database pool once the projections have caught up with the log. May raise MarketUnavailable."""
         await self._readiness.confirm()
         await self._memory().projector.wait_until_written(self.durable_sequence)

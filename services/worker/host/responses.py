@@ -225,7 +225,7 @@ async def _replace_erased(runtime: MarketRuntime, people: list[str]) -> list[str
     pseudonyms = await runtime.find_erased(people)
 
     for person_id in pseudonyms.keys() - runtime.being_erased:
-        if await is_known(await runtime.current_tables(), runtime.market_id, person_id):
+        if await is_known(await runtime.wait_for_projections(), runtime.market_id, person_id):
             del pseudonyms[person_id]
 
     names = [pseudonyms.get(person_id, person_id) for person_id in people]

@@ -99,7 +99,7 @@ class Addresses:
         if not client_id:
             return Recipients(())
 
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         jobs = await lookups.list_newest_jobs(pool, self._runtime.market_id, client_id, REMEMBERED_JOBS)
         return await asyncio.to_thread(Recipients, jobs)
 

@@ -168,7 +168,7 @@ class Import:
             identities += [to_twin_identity(identity, context.today) for identity in identities]
             ids = {self.runtime.market.derive_id("import", client_id, *identity) for identity in identities}
 
-            pool = await self.runtime.current_tables()
+            pool = await self.runtime.wait_for_projections()
             jobs = await lookups.list_newest_jobs(pool, self.runtime.market_id, client_id, COMPARED_JOBS)
             self._unmatched[client_id] = [job for job in jobs if job.job_id not in ids]
             if any(job.job_id in ids for job in jobs):
@@ -300,7 +300,7 @@ class Import:
         job = queries.jobs(self.runtime.market).get(job_id)
         if job is not None:
             return await self.runtime.read(lambda _market: copy_message(job))
-        return await lookups.get_job(await self.runtime.current_tables(), self.runtime.market_id, job_id)
+        return await lookups.get_job(await self.runtime.wait_for_projections(), self.runtime.market_id, job_id)
 
     async def _fill_spec(
         self,

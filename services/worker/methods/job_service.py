@@ -145,7 +145,7 @@ class JobService:
 
     async def list_jobs(self, call: Call[job_service_pb.ListJobsRequest]) -> job_service_pb.ListJobsResponse:
         request = call.request
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         person_id = request.client_id or request.vendor_id
         is_operator = call.caller.role == Role.OPERATOR
         states = request.states if is_operator else expand_state_filter(request.states)

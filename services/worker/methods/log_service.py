@@ -72,7 +72,7 @@ class LogService:
         runtime = self._runtime
         start, end = await asyncio.to_thread(parse_period, request, queries.time_zone(runtime.market))
         lines, transfers = await lookups.fetch_statement(
-            await runtime.current_tables(), runtime.market_id, request.worker_id, start, end, request.job_id
+            await runtime.wait_for_projections(), runtime.market_id, request.worker_id, start, end, request.job_id
         )
 
         sequences = sorted({line.sequence for line in (*lines, *transfers)})

@@ -94,7 +94,7 @@ async def get_timesheet(
 async def _fetch_timesheets(
     runtime: MarketRuntime, month: Month, person_id: str
 ) -> dict[str, list[months_pb.TimesheetRow]]:
-    return await timesheets.fetch_month(await runtime.current_tables(), runtime.market_id, month, person_id)
+    return await timesheets.fetch_month(await runtime.wait_for_projections(), runtime.market_id, month, person_id)
 
 
 def _sum_wages(runtime: MarketRuntime, person_id: str, rows: Sequence[months_pb.TimesheetRow]) -> months_pb.Wages:
@@ -120,7 +120,7 @@ async def _fetch_page(
     people = [request.person_id] if request.person_id else []
     size = size or DEFAULT_PAGE_SIZE
 
-    pool = await runtime.current_tables()
+    pool = await runtime.wait_for_projections()
     rows = await fetch_sums(pool, runtime.market_id, month, people, detail, after=after or (0, 0), limit=size + 1)
     if len(rows) <= size:
         return rows, ""
@@ -385,4 +385,4 @@ async def _lock_settlements(runtime: MarketRuntime) -> AsyncIterator[asyncpg.Poo
     """Take the settlement lock, and yield the pool once all earlier settlements and corrections are projected."""
     async with runtime.settlements:
         await runtime.read(lambda _market: None)  # a cancelled request may have left an uncommitted settlement
-        yield await runtime.current_tables()
+        yield await runtime.wait_for_projections()

@@ -49,7 +49,7 @@ async def build_timeline(
     subject = request.job_id or request.courier_id
     of_job = bool(request.job_id)
 
-    pool = await runtime.current_tables()
+    pool = await runtime.wait_for_projections()
     events = await lookups.fetch_history(pool, runtime.market_id, subject, before, size + 1, of_job=of_job)
     if not events and not request.page_token:
         raise NotFound("job", subject) if of_job else NotFound("courier", subject)

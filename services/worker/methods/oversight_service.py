@@ -108,7 +108,7 @@ class OversightService:
 
         response = await asyncio.to_thread(compare)
         if request.file_id:
-            pool = await self._runtime.current_tables()
+            pool = await self._runtime.wait_for_projections()
             history = await lookups.fetch_policy_history(pool, self._runtime.market_id, request.file_id)
             response.history.extend(history)
             response.history_has_gaps = not {entry.policy.version for entry in history} >= {*range(1, current.version)}
@@ -186,7 +186,7 @@ class OversightService:
         review = await submit_for_review(runtime, call, conflicts)
 
         decision = await lookups.get_decision(
-            await runtime.current_tables(), runtime.market_id, review.decision_id, review.subject_id
+            await runtime.wait_for_projections(), runtime.market_id, review.decision_id, review.subject_id
         )
         if decision is None:
             return oversight_pb.ClaimReviewResponse(review=review)

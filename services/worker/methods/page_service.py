@@ -59,7 +59,7 @@ class PageService:
     async def explain_offer(self, call: Call[page_pb.ExplainOfferRequest]) -> page_pb.ExplainOfferResponse:
         runtime = self._runtime
         decision_id = call.request.decision_id
-        row = await lookups.get_decision(await runtime.current_tables(), runtime.market_id, decision_id)
+        row = await lookups.get_decision(await runtime.wait_for_projections(), runtime.market_id, decision_id)
         if row is None:
             raise NotFound("offer", decision_id)
 
@@ -74,7 +74,7 @@ class PageService:
     async def get_job_numbers(self, call: Call[page_pb.GetJobNumbersRequest]) -> page_pb.GetJobNumbersResponse:
         runtime = self._runtime
         job_ids = call.request.job_ids
-        numbers = await lookups.fetch_job_numbers(await runtime.current_tables(), runtime.market_id, job_ids)
+        numbers = await lookups.fetch_job_numbers(await runtime.wait_for_projections(), runtime.market_id, job_ids)
         return page_pb.GetJobNumbersResponse(numbers=[numbers.get(job_id, 0) for job_id in job_ids])
 
     async def watch_activity(

@@ -48,7 +48,7 @@ class PayService:
         work = await self._fetch_work_records(call.request, start, end)
         response = build_statement(work, self._runtime.measures.records.policy.currency)
 
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         lines = [*response.lines, *response.transfers]
         numbers = await lookups.fetch_job_numbers(pool, self._runtime.market_id, {line.job_id for line in lines})
         for line in lines:
@@ -73,7 +73,7 @@ class PayService:
     ) -> WorkRecords:
         """Fetch a worker's records for a period, or for one job, from the projections."""
         until = min(end if end is not None else MAX_TIME_US, self._runtime.clock.now())
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         market_id = self._runtime.market_id
         worker_id = request.worker_id
 
@@ -102,7 +102,7 @@ class PayService:
         self, courier_id: str, since_us: int, until_us: int, paid_ids: list[str]
     ) -> list[job_pb.Job]:
         """Return the courier's own part of each job that was assigned to them in a period or is in ``paid_ids``."""
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         market_id = self._runtime.market_id
         jobs = await lookups.list_courier_jobs(pool, market_id, courier_id, since_us, until_us, paid_ids)
         handovers = await lookups.list_handovers(pool, market_id, courier_id, paid_ids)
@@ -115,7 +115,7 @@ class PayService:
 
         account = await self._read_balance(person_id)
         _, transfers = await lookups.fetch_statement(
-            await runtime.current_tables(), runtime.market_id, person_id, start, end, ""
+            await runtime.wait_for_projections(), runtime.market_id, person_id, start, end, ""
         )
         return pay_pb.GetAccountResponse(account=account, transfers=map(to_statement_line, transfers))
 

@@ -37,7 +37,7 @@ class RatingService:
             return response
 
         by_side = await lookups.fetch_job_ratings(
-            await self._runtime.current_tables(), self._runtime.market_id, request.job_id
+            await self._runtime.wait_for_projections(), self._runtime.market_id, request.job_id
         )
         return rating_pb.RateJobResponse(rating=_redact_for_rater(by_side[request.rater]))
 
@@ -68,7 +68,7 @@ class RatingService:
         request = call.request
         read_rows = partial(
             lookups.list_received_ratings,
-            await self._runtime.current_tables(),
+            await self._runtime.wait_for_projections(),
             self._runtime.market_id,
             request.person_id,
         )

@@ -47,7 +47,7 @@ async def list_decided_reviews(
     runtime: MarketRuntime, request: oversight_pb.ListReviewsRequest
 ) -> oversight_pb.ListReviewsResponse:
     """Return a page of decided reviews, newest first."""
-    read_rows = partial(lookups.list_reviews, await runtime.current_tables(), runtime.market_id)
+    read_rows = partial(lookups.list_reviews, await runtime.wait_for_projections(), runtime.market_id)
     reviews, next_page = await page_by_sequence(read_rows, request.page_size, request.page_token)
     return oversight_pb.ListReviewsResponse(reviews=reviews, next_page_token=next_page)
 
@@ -70,7 +70,7 @@ async def find_conflicts(runtime: MarketRuntime, reviewer_id: str, review_id: st
         )
         raise NotYours("DATA_ERASED", text)
 
-    pool = await runtime.current_tables()
+    pool = await runtime.wait_for_projections()
     reviews = queries.reviews(runtime.market)
     candidates = [review for name, review in reviews.items() if review_id in ("", name)]
     return await lookups.find_reviews_with_conflict(pool, runtime.market_id, reviewer_id, candidates)
@@ -89,7 +89,7 @@ async def submit_for_review(
 
     review_id, review = await runtime.submit(command, view)
     if review is None:  # decided reviews exist only in the projections
-        review = await lookups.get_review(await runtime.current_tables(), runtime.market_id, review_id)
+        review = await lookups.get_review(await runtime.wait_for_projections(), runtime.market_id, review_id)
     if review is None:
         raise NotFound("review", review_id)
 

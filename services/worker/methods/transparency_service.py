@@ -78,7 +78,7 @@ class TransparencyService:
         request = call.request
         before = _decode_decision_cursor(request.page_token)
         size = request.page_size or DEFAULT_PAGE_SIZE
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         rows = await lookups.list_decisions(pool, self._runtime.market_id, request.person_id, before, size + 1)
 
         page = rows[:size]
@@ -100,7 +100,7 @@ class TransparencyService:
     ) -> transparency_pb.ExplainDecisionResponse:
         """Explain a decision about the caller. Operators and reviewers may see every decision."""
         decision_id = call.request.decision_id
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         market_id = self._runtime.market_id
 
         row = await self._find_own_decision(decision_id, call.caller.person_id)
@@ -130,7 +130,7 @@ class TransparencyService:
     ) -> transparency_pb.ContestDecisionResponse:
         request = call.request
         request_key = build_request_key(call)
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         market_id = self._runtime.market_id
 
         row = await self._find_own_decision(request.decision_id, request.person_id)
@@ -155,7 +155,7 @@ class TransparencyService:
             raise InvalidField("statement", "say what is wrong with the decision")
 
         review_id = await self._runtime.submit(command, lambda market: market.find_subject(request_key) or "")
-        review = await lookups.get_review(await self._runtime.current_tables(), market_id, review_id)
+        review = await lookups.get_review(await self._runtime.wait_for_projections(), market_id, review_id)
         assert review is not None, "the command has opened it"
         return transparency_pb.ContestDecisionResponse(review_id=review_id, answer_by_time=review.answer_by_time)
 
@@ -180,7 +180,7 @@ class TransparencyService:
     ) -> transparency_pb.ExplainNoOfferResponse:
         request = call.request
         queries.courier(self._runtime.market, request.courier_id)  # raises NotFound
-        await self._runtime.current_tables()
+        await self._runtime.wait_for_projections()
         response = await self._no_offers.explain(self._runtime.market_id, request.job_id, request.courier_id)
 
         language = await load_language(call)
@@ -259,7 +259,7 @@ class TransparencyService:
 
     async def _find_own_decision(self, decision_id: str, person_id: str) -> lookups.FoundDecision | None:
         """Return a decision about a person, or None. Of their pre-erasure decisions, only standing changes match."""
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         market_id = self._runtime.market_id
         for name in (person_id, *queries.former_names(self._runtime.market, person_id)):
             row = await lookups.get_decision(pool, market_id, decision_id, name)
@@ -278,7 +278,7 @@ class TransparencyService:
             job_id for row in rows for job_id in get_event_job_ids(row.event)
         }
         numbers = await lookups.fetch_job_numbers(
-            await self._runtime.current_tables(), self._runtime.market_id, job_ids
+            await self._runtime.wait_for_projections(), self._runtime.market_id, job_ids
         )
 
         names = {job_id: f"#{number}" for job_id, number in numbers.items()}

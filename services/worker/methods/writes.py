@@ -64,7 +64,7 @@ LOOKUPS: Mapping[str, Lookup] = {
 _CREATING_REQUESTS = (PlaceJobRequest, QuoteJobRequest, CreateSeriesRequest)
 
 
-def is_ordinary(method: MethodDescriptor) -> bool:
+def has_generic_handler(method: MethodDescriptor) -> bool:
     """Return whether ``write`` can serve a method: it has a command handler and all its response fields are known."""
     can_fill = all(map(_can_fill, method.output_type.fields))
     return can_fill and Market.has_rule(GetMessageClass(method.input_type))

@@ -104,7 +104,7 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
     pool = runtime.database.pool
     row = await fetch_only_row(pool, "begin_erasure", runtime.market_id, person_id, pseudonym)
     erased = await erasure.prepare_erasure(
-        await runtime.current_tables(), runtime.market_id, person_id, row["pseudonym"]
+        await runtime.wait_for_projections(), runtime.market_id, person_id, row["pseudonym"]
     )
 
     events: int | None = row["events"]
@@ -115,7 +115,7 @@ async def _carry_out_rest(parts: ErasureParts, dsn: str, person_id: str, pseudon
             await pool.execute(query("end_erasure"), runtime.market_id, person_id)
             raise
 
-    await erasure.erase_from_tables(await runtime.current_tables(), runtime.market_id, erased)
+    await erasure.erase_from_tables(await runtime.wait_for_projections(), runtime.market_id, erased)
     await parts.sessions.redact(erased)
 
     # The event stores the result, so that it can be returned to retries.
@@ -245,7 +245,7 @@ class Erasures:
         return pseudonym, None if events is None else Erasure(pseudonym, events)
 
     async def _has_data(self, person_id: str) -> bool:
-        return await is_known(await self._runtime.current_tables(), self._runtime.market_id, person_id)
+        return await is_known(await self._runtime.wait_for_projections(), self._runtime.market_id, person_id)
 
     def _begin(
         self,
@@ -271,7 +271,7 @@ class Erasures:
         runtime = self._runtime
         try:
             if runtime.market.find_subject(request_key) is None:
-                await check_known(await runtime.current_tables(), runtime.market_id, person_id)
+                await check_known(await runtime.wait_for_projections(), runtime.market_id, person_id)
                 queries.check_erasable(runtime.market, person_id)
                 self._quota.charge(person_id)
             return await self._erase_in_turn(request_key, person_id)

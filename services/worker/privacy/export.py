@@ -83,7 +83,7 @@ async def export(runtime: MarketRuntime, readings: Readings, person_id: str) -> 
 async def _build_archive(runtime: MarketRuntime, readings: Readings, person_id: str, file: IO[bytes]) -> None:
     measured_us = (await readings.refresh()).records.now_us
     last_sequence = runtime.durable_sequence
-    pool = await runtime.current_tables()
+    pool = await runtime.wait_for_projections()
     market_id = runtime.market_id
     await check_known(pool, market_id, person_id)
 
@@ -271,7 +271,7 @@ async def _read_given_ratings(runtime: MarketRuntime, person_id: str) -> AsyncIt
         return {rating.job_id: rating for rating in queries.hidden_ratings_by(market, person_id)}
 
     hidden_by_job = await runtime.read(view)
-    async for row in _read_ratings(await runtime.current_tables(), runtime.market_id, person_id, received=False):
+    async for row in _read_ratings(await runtime.wait_for_projections(), runtime.market_id, person_id, received=False):
         hidden_by_job.pop(row["job_id"], None)  # released in the meantime
         yield row
 

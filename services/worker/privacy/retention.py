@@ -38,7 +38,7 @@ class Retention(PeriodicTask):
         now_us = self._runtime.clock.now()
 
         try:
-            await self._runtime.current_tables()  # rows projected later would keep their exact positions
+            await self._runtime.wait_for_projections()  # rows projected later would keep their exact positions
             counts = await run_in_child(
                 retain_in_process, self._dsn, market_id, privacy.SerializeToString(), now_us, numbers
             )

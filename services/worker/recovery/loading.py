@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from dispatcher.core.errors import DamagedLog, TablesBehind
 from dispatcher.log.files import replay_error
-from dispatcher.log.store import FROM_THE_END, LogNews, LogReader, read_news
+from dispatcher.log.store import FROM_THE_END, LogReader, LogUpdate, poll_logs
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
@@ -93,7 +93,7 @@ class Loader:
         market_id = self.database.store.market_id
         async with self.database.store.as_of_now() as reader:
             # All reads share one database snapshot, so a concurrent log rewrite cannot mix old and new events.
-            news = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id]
+            news = (await poll_logs(reader.database, {market_id: FROM_THE_END}))[market_id]
             copy = await self._restore(reader, news.projected_sequence, news.last_sequence)
             copy.rewrite_sequence = news.rewrite_sequence
             await self.advance(copy, reader, news.last_sequence)
@@ -132,13 +132,13 @@ class Loader:
         """Apply the remaining events to a replica. Return False if it has diverged from the log."""
         store = self.database.store
         while True:
-            news = await read_news(store.pool, {store.market_id: copy.market.sequence}, with_last=True)
+            news = await poll_logs(store.pool, {store.market_id: copy.market.sequence}, with_last=True)
             if not self.add_news(copy, news[store.market_id]):
                 return False
             if copy.market.sequence >= store.last_sequence:
                 return True
 
-    def add_news(self, copy: MarketCopy, news: LogNews) -> bool:
+    def add_news(self, copy: MarketCopy, news: LogUpdate) -> bool:
         """Apply new events to a replica. Return False if it has diverged from the log."""
         events = news.events(self.database.store.market_id)
         if not copy.continues(news, events):

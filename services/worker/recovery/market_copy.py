@@ -11,7 +11,7 @@ from contextlib import suppress
 
 from dispatcher.core.errors import NotFound
 from dispatcher.core.times import timestamp_us
-from dispatcher.log.store import LogNews
+from dispatcher.log.store import LogUpdate
 from dispatcher.market import Market
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
@@ -73,7 +73,7 @@ class MarketCopy:
             self.waiting = [applied for applied in self.waiting if applied.event.sequence > drop_until]
         self.waiting_after = max(self.waiting_after, drop_until)
 
-    def continues(self, news: LogNews, events: Sequence[events_pb.Event]) -> bool:
+    def continues(self, news: LogUpdate, events: Sequence[events_pb.Event]) -> bool:
         """Return whether this replica is still a prefix of the log. If not, it must be reloaded.
 
         Args:

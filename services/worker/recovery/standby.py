@@ -10,7 +10,7 @@ from time import monotonic
 import asyncpg
 
 from dispatcher.log.sql import DATABASE_ERRORS
-from dispatcher.log.store import NEWS_BATCH, LogNews, read_news
+from dispatcher.log.store import NEWS_BATCH, LogUpdate, poll_logs
 from services.runtime.logs import describe_failure, redact_error
 from services.runtime.tasks import end_tasks, wait_for
 from services.worker.recovery.loading import Loader
@@ -63,7 +63,7 @@ class Standby:
                 self._drop(error)
         self.load_attempted.set()
 
-    async def add(self, copy: MarketCopy, news: LogNews) -> None:
+    async def add(self, copy: MarketCopy, news: LogUpdate) -> None:
         """Apply new events. If the replica has diverged from the log, discard it so that it is reloaded."""
         self.last_sequence = news.last_sequence
         async with self.lock:
@@ -156,8 +156,8 @@ class Following:
             if not has_more:
                 await asyncio.sleep(EVERY_S)
 
-    async def _read_news(self, copies: dict[Standby, MarketCopy]) -> dict[str, LogNews]:
+    async def _read_news(self, copies: dict[Standby, MarketCopy]) -> dict[str, LogUpdate]:
         if not copies:
             return {}
         sequences = {standby.market_id: copy.market.sequence for standby, copy in copies.items()}
-        return await read_news(self._pool, sequences)
+        return await poll_logs(self._pool, sequences)

@@ -105,7 +105,7 @@ FREE_TAKEOVERS_BY_SAME = 10
 FIRST_BACKOFF_S = 30.0
 MAX_BACKOFF_S = 600.0
 # A streak resets after this many seconds without a takeover.
-CALM_S = 1200.0
+STREAK_RESET_S = 1200.0
 
 
 @dataclass(slots=True)
@@ -119,7 +119,7 @@ class Streak:
     def wait_s(self, now_s: float) -> float:
         """Return the seconds until another takeover is allowed, or 0 if one is allowed now."""
         passed_s = now_s - self.last_s
-        if self.count < self.free or passed_s >= CALM_S:
+        if self.count < self.free or passed_s >= STREAK_RESET_S:
             return 0.0
 
         doublings = min(self.count - self.free, 10)
@@ -127,7 +127,7 @@ class Streak:
         return max(back_off_s - passed_s, 0.0)
 
     def add(self, now_s: float) -> None:
-        self.count = 1 if now_s - self.last_s >= CALM_S else self.count + 1
+        self.count = 1 if now_s - self.last_s >= STREAK_RESET_S else self.count + 1
         self.last_s = now_s
 
 

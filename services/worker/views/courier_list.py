@@ -87,7 +87,7 @@ async def list_couriers(
     matching_ids = list[str]()
     if text:
         matching_ids += await lookups.find_people_by_text(
-            await runtime.current_tables(), runtime.market_id, build_search_condition(text)
+            await runtime.wait_for_projections(), runtime.market_id, build_search_condition(text)
         )
         matching_ids += [profile.person_id for profile in search_profiles(runtime.market, text)]
     numbers_by_id = _filter_by_text(dict(queries.numbers_by_id(runtime.market)), text, matching_ids)

@@ -92,7 +92,7 @@ async def list_ended_jobs(
         return [], None
 
     job_filter = JobFilter(runtime, conditions)
-    pool = await runtime.current_tables()
+    pool = await runtime.wait_for_projections()
     jobs = list[job_pb.Job]()
     checked = 0
     selection = lookups.EndedJobs(job_filter.ended_states, conditions.client_id, conditions.courier_id, matching_ids)
@@ -182,7 +182,7 @@ async def list_jobs(
 
 async def _search_projections(runtime: MarketRuntime, text: str) -> set[str]:
     """Return the IDs of the jobs that match ``text`` in the projections. "#42" matches only job number 42."""
-    pool = await runtime.current_tables()
+    pool = await runtime.wait_for_projections()
     matching_ids = set[str]()
     if match := NUMBER.fullmatch(text):
         hash_sign, digits = match.groups()

@@ -11,7 +11,7 @@ from time import monotonic
 from dispatcher.core.errors import MarketUnavailable, NotFound
 from dispatcher.core.times import SECOND
 from dispatcher.log.sql import query
-from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool, read_news
+from dispatcher.log.store import FROM_THE_END, LogReader, LogStore, open_pool, poll_logs
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures, Reading
 from gig.v1.page_service_pb2 import MarketOverview
@@ -128,7 +128,7 @@ async def _compute_past_overview(dsn: str, market_id: str, time_s: float) -> Mar
 async def _take_nearest_state(reader: LogReader, last: int, time_us: int) -> PastMarket:
     """Return the latest state not past event ``last`` or ``time_us``, popped from the cache or read from a snapshot."""
     market_id = reader.market_id
-    rewrite_sequence = (await read_news(reader.database, {market_id: FROM_THE_END}))[market_id].rewrite_sequence
+    rewrite_sequence = (await poll_logs(reader.database, {market_id: FROM_THE_END}))[market_id].rewrite_sequence
     for old in [past for past in _cache if past.market_id == market_id and past.rewrite_sequence != rewrite_sequence]:
         _cache.remove(old)
 

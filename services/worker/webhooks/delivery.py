@@ -179,7 +179,7 @@ class JobDelivery(Delivery):
             self._changed.set()
 
     async def run(self) -> None:
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         rows = await pool.fetch(query("jobs_for_webhook"), self._id)
         self._waiting.update((row["number"], row["job_id"]) for row in rows)
         await super().run()

@@ -73,7 +73,7 @@ class WebhookService:
         return webhook_pb.SetWebhookResponse(secret=row["secret"])
 
     async def list_webhooks(self, call: Call[webhook_pb.ListWebhooksRequest]) -> webhook_pb.ListWebhooksResponse:
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         webhooks = await lookups.list_webhooks(pool, self._runtime.market_id, call.request.client_id)
         return webhook_pb.ListWebhooksResponse(webhooks=webhooks)
 
@@ -92,7 +92,7 @@ class WebhookService:
 
     async def _fetch_row(self, statement: str, client_id: str, name: str, *values: object) -> asyncpg.Record:
         """Run a SQL statement for one webhook and return its row. Raises NotFound."""
-        pool = await self._runtime.current_tables()
+        pool = await self._runtime.wait_for_projections()
         if client_id in self._runtime.being_erased:
             raise WrongState("BEING_ERASED", "this person is being erased")
 
@@ -152,7 +152,7 @@ class WebhookService:
                     await self._end(*key)
                 if not await self._pool.fetchrow(query("webhooks"), market_id, ""):
                     return
-                pool = await self._runtime.current_tables()
+                pool = await self._runtime.wait_for_projections()
                 await pool.execute(query("rewind_webhooks"), market_id, resumed_after)
 
             rows = {}

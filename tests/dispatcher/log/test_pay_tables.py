@@ -132,7 +132,7 @@ async def test_tables_that_lag_and_then_advance_during_the_check_have_no_fault(s
             await check.add(event)
         await check.finish()
     assert check.first_faults == []
-    assert check.waiting_events
+    assert check.unprojected_events
 
 
 async def test_no_step_of_an_erasure_and_no_retention_is_a_fault(store: LogStore) -> None:

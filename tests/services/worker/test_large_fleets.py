@@ -91,7 +91,7 @@ async def count_lines(work: Awaitable[object]) -> int:
 async def test_a_quote_a_watch_update_and_a_tick_do_not_grow_with_the_fleet(market) -> None:
     async def count_work(name: str) -> dict[str, int]:
         await market.pass_(31)  # so that the quote cannot reuse an estimate of the couriers nearby
-        await market.host.runtime.current_tables()
+        await market.host.runtime.wait_for_projections()
         request = job_service_pb.QuoteJobRequest(request_id=name, client_id=name, spec=spec(north(0), north(900)))
         work = {"quote": await count_lines(call(market, "JobService/QuoteJob", Role.CLIENT, name, request))}
         work["watch"] = await count_lines(market.host.watches.update_couriers())

@@ -20,7 +20,7 @@ async def test_rows_that_a_reader_has_seen_survive_a_crash() -> None:
             host = market_host(pool, "main")
             await host.start()
             await place(host, f"job-{crashes}")
-            await host.runtime.current_tables()
+            await host.runtime.wait_for_projections()
             await host.abandon()
             await pool.close()
             os.kill(postgres.pid, signal.SIGQUIT)  # ends all its processes at once, and they write nothing more

@@ -58,7 +58,7 @@ async def test_nothing_is_lost_and_the_old_primary_is_not_used_when_it_wakes_up(
     url = servers.url
     async with serving(url) as host:
         await place(host, "before")
-        await host.runtime.current_tables()
+        await host.runtime.wait_for_projections()
         with servers.paused_primary(), calls_of(host.database.lock._confirm) as confirmed:
             await servers.promote()
             await confirmed.wait()
@@ -116,7 +116,7 @@ async def test_without_the_replica_the_tables_show_what_was_acknowledged_and_not
             with pytest.raises(MarketUnavailable):
                 await place(host, "unconfirmed")
 
-        tables = await host.runtime.current_tables()
+        tables = await host.runtime.wait_for_projections()
         assert [row["job_id"] for row in await tables.fetch("SELECT job_id FROM job")] == ["before"]
         assert await host.database.store.length() == host.runtime.durable_sequence
         test_write = asyncio.create_task(store.can_write(tables, "paris"))
@@ -158,5 +158,5 @@ async def test_the_events_that_a_replica_lacked_are_reported(servers: Replicated
         assert host.database.store.epoch > epoch
         assert (await host.database.store.event(kept + 1)).market_resumed.lost_events == lost
         assert registry.get_sample_value("gig_log_lost_events_total", {"market": "paris"}) == lost
-        tables = await host.runtime.current_tables()
+        tables = await host.runtime.wait_for_projections()
         assert {row["job_id"] for row in await tables.fetch("SELECT job_id FROM job")} == {"before", "after"}

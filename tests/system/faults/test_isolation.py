@@ -234,7 +234,7 @@ SEAMS = {
 
 
 async def tabled(market: BrokenMarket) -> set[str]:
-    pool = await market.host.runtime.current_tables()
+    pool = await market.host.runtime.wait_for_projections()
     rows = await pool.fetch("SELECT job_id FROM job_history WHERE market_id = $1", market.host.market_id)
     return {row["job_id"] for row in rows}
 
@@ -248,7 +248,7 @@ async def test_rows_lost_in_a_failover_are_written_again(pool) -> None:
         await pool.execute(query("reset_tables"), market.host.market_id)
         with suppress(MarketUnavailable):
             await market.do(Command(PlaceJobRequest(client_id="client", spec=spec()), item_id=f"j{JOBS - 1}"))
-            await market.host.runtime.current_tables()
+            await market.host.runtime.wait_for_projections()
         await market.is_back()
         assert await tabled(market) == ALL_JOBS
         assert market.host.memory.generation == generation + 1

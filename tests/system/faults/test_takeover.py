@@ -60,7 +60,7 @@ async def test_the_follower_of_a_killed_server_has_every_acknowledged_job(postgr
     await server.wait()
     assert follower.accepting
     assert queries.jobs(follower.market).keys() >= acknowledged
-    await follower.runtime.current_tables()
+    await follower.runtime.wait_for_projections()
     fresh = await market_host(pool, market_id).loader.copy()
     state = [market.snapshot().SerializeToString(deterministic=True) for market in (follower.market, fresh.market)]
     assert state[0] == state[1]

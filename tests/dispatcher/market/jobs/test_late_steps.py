@@ -54,7 +54,9 @@ def report(
     if at_us is not None:
         progress.occurred_time.CopyFrom(timestamp(at_us))
     if seen is not None:
-        harness.market.use_phones(Phones(lambda _courier_id: seen, lambda numbers: (numbers, numbers), lambda _: None))
+        harness.market.enable_gps_checks(
+            Phones(lambda _courier_id: seen, lambda numbers: (numbers, numbers), lambda _: None)
+        )
     return harness.do(
         Command(ReportProgressRequest(courier_id="bo", progress=progress), live=Phone(behind_us=offset_us))
     )

@@ -73,7 +73,7 @@ async def test_a_process_that_gives_a_market_up_answers_nothing_more_although_th
         for call in (
             place(host, "refused"),
             host.runtime.read(lambda market: market.sequence),
-            host.runtime.current_tables(),
+            host.runtime.wait_for_projections(),
         ):
             with pytest.raises(MarketUnavailable) as refused:
                 await call

@@ -66,7 +66,7 @@ async def served(pool: asyncpg.Pool, market: str) -> MarketHost:
     host = market_host(pool, market)
     await host.start()
     async with asyncio.timeout(STUCK_S):
-        await host.runtime.current_tables()
+        await host.runtime.wait_for_projections()
     await host.stop()
     return host
 
@@ -140,7 +140,7 @@ async def test_the_market_loads_again_if_the_database_loses_rows_meanwhile(pool,
     async with hosted(pool, market) as host:
         serving.set()
         with pytest.raises(MarketUnavailable, match="try again"):
-            await host.runtime.current_tables()
+            await host.runtime.wait_for_projections()
         await until_accepting(host)
     assert host.database.projections.sequence == host.market.sequence
 
@@ -206,7 +206,7 @@ async def rows_without_a_crash(pool: asyncpg.Pool, market: str) -> dict[str, lis
 
 async def test_commands_are_served_while_readers_wait_for_the_tables(pool, market, limit) -> None:
     async with hosted(pool, market) as host:
-        reading = asyncio.create_task(host.runtime.current_tables())
+        reading = asyncio.create_task(host.runtime.wait_for_projections())
         await limit.reached.wait()
         await place(host, "first")
         placed = host.market.sequence

@@ -27,7 +27,7 @@ async def blocked_log(pool: asyncpg.Pool, host: MarketHost) -> AsyncIterator[pyt
 
 
 async def list_job_ids(host: MarketHost) -> set[str]:
-    tables = await host.runtime.current_tables()
+    tables = await host.runtime.wait_for_projections()
     return {row["job_id"] for row in await tables.fetch("SELECT job_id FROM job WHERE market_id = $1", host.market_id)}
 
 

@@ -58,7 +58,7 @@ async def test_the_time_before_a_booked_job_joined_the_queue_is_not_read(pool, p
     await store.acquire()
     await store.append(harness.log)
     async with hosted(pool, market_id) as host:
-        await host.runtime.current_tables()
+        await host.runtime.wait_for_projections()
     await store.acquire()
     await store.save_snapshot(before_queue, "", snapshot_at)
 

@@ -186,10 +186,10 @@ async def test_an_erased_person_is_in_neither_the_log_nor_memory(lives) -> None:
     tariff = Command(SetClientTariffRequest(operator_id="olu", reason="a shop", client_id=PERSON, fares=flat))
     await host.runtime.submit(tariff, lambda _market: None)
 
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     await host.save_snapshot()
     await place(host, "ann", "after-the-snapshot")
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     await host.save_snapshot()
     earlier = await lives.snapshots()
     async with lives.pool.acquire() as connection:
@@ -197,7 +197,7 @@ async def test_an_erased_person_is_in_neither_the_log_nor_memory(lives) -> None:
 
     erased = await lives.erase(PERSON)
     assert erased.events >= 4
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     assert await lives.names(PERSON) == []
     assert await lives.snapshots() == earlier
     assert set(await lives.names(OTHER)) >= {"job", "event bodies", "snapshot", "whole measures"}
@@ -219,11 +219,11 @@ async def test_a_series_does_not_name_its_erased_courier(lives) -> None:
         PinSeriesRequest(operator_id="olu", reason="their round", series_id="run", assignment=pin),
     ):
         await host.runtime.submit(Command(request, item_id="run"), lambda _market: None)
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     await host.save_snapshot()
 
     await lives.erase(PERSON)
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     assert await lives.names(PERSON) == []
     assert (await folded(host)).snapshot() == host.market.snapshot()
 
@@ -241,7 +241,7 @@ async def test_an_erasure_waits_for_an_open_account_also_across_a_restart(lives,
     assert (waiting.pseudonym, "you are owed $90.00" in waiting.postponed.reason) == ("", True)
     assert await lives.erase(PERSON) == await lives.erase(PERSON, "another request") == waiting
     assert host.market.sequence == sequence
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     await host.save_snapshot()
 
     host = await lives.begin()
@@ -253,7 +253,7 @@ async def test_an_erasure_waits_for_an_open_account_also_across_a_restart(lives,
     erased = await lives.erase(PERSON)
     assert erased.pseudonym
     assert await lives.erase(PERSON) == erased
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     assert await lives.names(PERSON) == []
     assert not queries.postponed_erasures(host.market)
     assert (await folded(host)).snapshot() == host.market.snapshot()
@@ -311,7 +311,7 @@ async def test_a_person_who_returns_can_use_former_request_ids_for_other_calls(l
         again = await lives.erase(PERSON)
         assert again.pseudonym != first.pseudonym
         assert await lives.erase(PERSON) == again
-        await host.runtime.current_tables()
+        await host.runtime.wait_for_projections()
         assert await lives.names(PERSON) == []
 
         host = await lives.begin()
@@ -406,7 +406,7 @@ async def is_erased(lives: Lives, answer: Erasure) -> None:
     assert answer.events >= 4
     assert await lives.erase(PERSON) == answer
     host = lives.hosts[-1]
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     assert await lives.names(PERSON) == []
     assert PERSON not in queries.couriers(host.market)
     assert (await folded(host)).snapshot() == host.market.snapshot()
@@ -436,7 +436,7 @@ async def test_an_interrupted_erasure_continues_by_itself_and_meanwhile_refuses_
 async def test_a_restart_completes_an_interrupted_erasure(lives, monkeypatch, step) -> None:
     host = await lives.begin()
     await leave_traces(host, PERSON)
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     await host.save_snapshot()
     with monkeypatch.context() as patch:
         failed = interrupted(patch, step)
@@ -465,7 +465,7 @@ async def test_rows_that_the_database_refused_before_an_erasure_do_not_name_the_
     with monkeypatch.context() as patch:
         patch.setattr(Rows, "add", refused)
         await leave_traces(host, PERSON)
-        await host.runtime.current_tables()
+        await host.runtime.wait_for_projections()
         if restarted:
             failed = interrupted(patch, (erasures.erasure, "erase_from_tables"))
             under_way = asyncio.create_task(lives.erase(PERSON))
@@ -481,7 +481,7 @@ async def test_rows_that_the_database_refused_before_an_erasure_do_not_name_the_
         await lives.erase(PERSON)
     assert await lives.names(PERSON) == []
     again = await lives.begin()
-    await again.runtime.current_tables()
+    await again.runtime.wait_for_projections()
     assert await lives.names(PERSON) == []
     history = "SELECT kind FROM job_history WHERE market_id = $1 ORDER BY sequence"
     assert [row["kind"] for row in await lives.pool.fetch(history, lives.market_id)] == ["job_placed", "job_cancelled"]

@@ -38,7 +38,7 @@ async def life(pool: asyncpg.Pool, deeds: int) -> MarketHost:
             events_pb.DataAccessed(reader_id="olu", role="operator", method="test", subject_ids=(f"ann-{number}",))
         )
         await host.runtime.submit(note, lambda _market: None)
-    await host.runtime.current_tables()
+    await host.runtime.wait_for_projections()
     await host.abandon()
     return host
 

@@ -16,7 +16,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.times import timestamp_us
 from dispatcher.log.privacy.retention import apply_retention
 from dispatcher.log.sql import query
-from dispatcher.log.store import LogNews, LogStore, open_pool
+from dispatcher.log.store import LogStore, LogUpdate, open_pool
 from dispatcher.market import Market, queries
 from dispatcher.measures import Measures
 from gig.v1 import events_pb2 as events_pb
@@ -86,7 +86,7 @@ async def test_the_follower_of_a_lost_process_has_the_state_of_the_log(pool, unr
     assert follower.accepting
     await place(follower, "after")
     assert len(queries.jobs(follower.market)) == 7 + unread
-    await follower.runtime.current_tables()
+    await follower.runtime.wait_for_projections()
     assert await pool.fetchval("SELECT count(*) FROM job WHERE market_id = $1", market_id) == 7 + unread
     assert state(follower) == await loaded_state(pool, market_id)
     await follower.stop()
@@ -150,7 +150,7 @@ async def test_a_follower_forgets_a_person_who_is_erased(pool, postgres, noticed
 
     assert PERSON.encode() not in follower.market.snapshot().SerializeToString()
     assert state(follower) == await loaded_state(pool, market_id)
-    await follower.runtime.current_tables()
+    await follower.runtime.wait_for_projections()
     assert await pool.fetchval("SELECT count(*) FROM job WHERE client_id = $1", PERSON) == 0
     await follower.stop()
 
@@ -189,7 +189,7 @@ async def test_a_follower_drops_events_that_a_failover_of_the_database_has_lost(
     leader, follower = (market_host(pool, market_id) for _ in range(2))
     await leader.start()
     await place(leader, "kept")
-    await leader.runtime.current_tables()
+    await leader.runtime.wait_for_projections()
     length = leader.market.sequence
 
     await place(leader, "lost")
@@ -219,11 +219,11 @@ def test_only_copies_that_hold_the_rewritten_events_go_on() -> None:
     last = harness.market.sequence
     event = harness.log[-1]
     copy = MarketCopy(harness.market, Measures(), Failures(), 0, 0)
-    assert copy.continues(LogNews(last, last, last, []), [event])
-    assert not copy.continues(LogNews(last + 2, last, last + 1, []), [event])
+    assert copy.continues(LogUpdate(last, last, last, []), [event])
+    assert not copy.continues(LogUpdate(last + 2, last, last + 1, []), [event])
     copy.rewrite_sequence = last + 1  # the copy was made after the rewriting
-    assert copy.continues(LogNews(last + 2, last, last + 1, []), [event])
-    assert not copy.continues(LogNews(last - 1, last - 1, 0, []), [])
+    assert copy.continues(LogUpdate(last + 2, last, last + 1, []), [event])
+    assert not copy.continues(LogUpdate(last - 1, last - 1, 0, []), [])
 
 
 async def test_old_positions_that_are_rounded_meanwhile_do_not_shift_later_ones(pool, size: Size) -> None:

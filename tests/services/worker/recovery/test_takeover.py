@@ -48,7 +48,7 @@ async def hanging(dsn: str, statement: str, market_id: str, name: str = APPLICAT
 async def test_a_market_is_served_although_its_last_writer_hangs_in_a_statement(pool, postgres, held, how) -> None:
     old = market_host(pool)
     await old.start()
-    await old.runtime.current_tables()
+    await old.runtime.wait_for_projections()
     await old.abandon()
 
     lock = MarketLock(Leases(pool), LogStore(pool, old.market_id))
@@ -61,7 +61,7 @@ async def test_a_market_is_served_although_its_last_writer_hangs_in_a_statement(
     new = market_host(pool, old.market_id)
     await new.start(take_over=how != "free", only_epoch=old.database.store.epoch if how == "its epoch" else None)
     await place(new, "job")
-    await new.runtime.current_tables()
+    await new.runtime.wait_for_projections()
 
     with pytest.raises((asyncpg.PostgresError, asyncpg.InterfaceError, asyncpg.InternalClientError, OSError)):
         await hung.execute("COMMIT")

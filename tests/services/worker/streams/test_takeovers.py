@@ -10,11 +10,11 @@ from dispatcher.core.errors import DispatchError, TakenOver
 from dispatcher.market import Market
 from gig.v1 import courier_service_pb2 as courier_pb
 from services.worker.streams.sessions import (
-    CALM_S,
     FIRST_BACKOFF_S,
     FREE_TAKEOVERS_BY_OTHER,
     FREE_TAKEOVERS_BY_SAME,
     MAX_BACKOFF_S,
+    STREAK_RESET_S,
     AppStream,
     Sessions,
 )
@@ -109,7 +109,7 @@ def test_each_further_takeover_waits_twice_as_long(keeps_token: bool, free: int)
         if not keeps_token:
             phones.tokens.clear()
         wait_s = min(2 * wait_s, MAX_BACKOFF_S)
-    phones.now_s += CALM_S
+    phones.now_s += STREAK_RESET_S
     assert phones.connect(0 if keeps_token else 1)
 
 
