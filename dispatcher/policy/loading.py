@@ -133,10 +133,10 @@ def apply_changes(policy: policy_pb.Policy, changes: str | Tables, origin: str =
     Raises:
         PolicyError: The changes are invalid, or they result in an invalid policy.
     """
-    wait_for_projections = json_format.MessageToDict(policy, preserving_proto_field_name=True)
+    current_tables = json_format.MessageToDict(policy, preserving_proto_field_name=True)
     if isinstance(changes, str):
         changes = _parse_toml(changes, origin)
-    return _build_policy(wait_for_projections, changes, origin)
+    return _build_policy(current_tables, changes, origin)
 
 
 def _parse_toml(text: str, origin: str) -> Tables:
@@ -148,11 +148,11 @@ def _parse_toml(text: str, origin: str) -> Tables:
         raise PolicyError(f"{origin}: {error}") from error
 
 
-def _build_policy(wait_for_projections: Tables, changes: Tables, origin: str) -> policy_pb.Policy:
-    """Apply a file's tables to ``wait_for_projections`` and return the resulting policy. Raise PolicyError if invalid."""
+def _build_policy(current_tables: Tables, changes: Tables, origin: str) -> policy_pb.Policy:
+    """Apply a file's tables to ``current_tables`` and return the resulting policy. Raise PolicyError if invalid."""
     changes = dict(changes)
     new_rates = changes.pop("new_rates", [])
-    tables = _add_rates(_resolve_tables(wait_for_projections, changes, origin), new_rates, origin)
+    tables = _add_rates(_resolve_tables(current_tables, changes, origin), new_rates, origin)
 
     try:
         policy = validate_policy(json_format.ParseDict(tables, policy_pb.Policy()), origin)
@@ -167,7 +167,7 @@ def _build_policy(wait_for_projections: Tables, changes: Tables, origin: str) ->
         raise PolicyError.from_violations(origin, violations) from None
 
     # Not part of ``validate_policy``: an existing market may use a non-ISO code, and cannot change its currency.
-    if policy.currency_code != wait_for_projections.get("currency_code") and not is_currency(policy.currency_code):
+    if policy.currency_code != current_tables.get("currency_code") and not is_currency(policy.currency_code):
         raise PolicyError.from_violations(
             origin, [("currency_code", f"{policy.currency_code} is not an ISO 4217 currency code")]
         )
@@ -205,8 +205,8 @@ def _value_at(tables: Tables, path: str) -> Any:
     return value
 
 
-def _resolve_tables(wait_for_projections: Tables, changes: Tables, origin: str) -> Tables:
-    """Apply a file's tables on top of the preset it extends, or on top of ``wait_for_projections`` if there is none."""
+def _resolve_tables(current_tables: Tables, changes: Tables, origin: str) -> Tables:
+    """Apply a file's tables on top of the preset it extends, or on top of ``current_tables`` if there is none."""
     changes = dict(changes)
     base = changes.pop("extends", None)
     if base not in (None, *preset_names()):
@@ -215,7 +215,7 @@ def _resolve_tables(wait_for_projections: Tables, changes: Tables, origin: str) 
             f"{origin}: extends: there is no preset {name!r}. The presets are {', '.join(operator_presets())}"
         )
 
-    inherited = wait_for_projections
+    inherited = current_tables
     if base:
         inherited = _resolve_tables({}, _parse_toml(_read_preset(base), base), base)
     if "statute" not in changes:

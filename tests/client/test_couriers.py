@@ -29,7 +29,7 @@ from gig.client.courier_session import CourierSession
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from services.ingest import backpressure
-from services.worker.host import market_runtime
+from services.worker.host import wrong_codes
 from services.worker.streams import sessions
 from tests.support.clients import HERE, THERE, absent_server, courier_client, next_of
 from tests.support.stream import place_request
@@ -196,14 +196,14 @@ async def test_proofs_and_expenses_without_a_connection_arrive_in_order(market, 
 
 
 async def test_reports_behind_a_locked_code_wait_in_the_file(market, wire, rider, tmp_path, monkeypatch) -> None:
-    monkeypatch.setattr(market_runtime, "MINUTE_S", 3000.0)
+    monkeypatch.setattr(wrong_codes, "MINUTE_S", 3000.0)
     order = delivery(HERE, THERE)
     order.needs_pickup_code = True
     order.proof = job_pb.PROOF_KIND_PHOTO
 
     async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as first:
         job = await rider.job(await accepted_job(market, rider, first, first.events(), order))
-        for _ in range(market_runtime.MAX_WRONG_CODES_PER_MINUTE):
+        for _ in range(wrong_codes.MAX_WRONG_CODES_PER_MINUTE):
             await first.pick_up(job, f"{(int(job.stops[0].code) + 1) % 10**6:06d}")
 
         picked_up_us = market.clock.now()
@@ -214,7 +214,7 @@ async def test_reports_behind_a_locked_code_wait_in_the_file(market, wire, rider
         await first.set_destination(THERE)
     assert (await market.log())[-1].HasField("courier_destination_set")
 
-    monkeypatch.setattr(market_runtime, "MINUTE_S", 0.0)
+    monkeypatch.setattr(wrong_codes, "MINUTE_S", 0.0)
     market.clock.wait(60)
     async with courier_client(market, wire, outbox=tmp_path / "outbox.db") as second:
         await second.flush()

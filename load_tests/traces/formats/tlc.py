@@ -165,7 +165,7 @@ class _Reader:
             try:
                 yield self._build_requests(table, date_order, reversals, first_row, tally, rng)
             except ARROW_ERRORS as error:
-                raise TraceError(f"{path}, rows from {first_row}: {error}") from error
+                raise TraceError(f"{path}, rows from {first_row + 1}: {error}") from error
 
     def _read_time_columns(self, path: Path) -> Iterator[pa.ChunkedArray]:
         for table in _read_tables(
