@@ -15,7 +15,7 @@ class Level(IntEnum):
     GOOD = 1
     WATCH = 2
     UNDER_REVIEW = 3
-    # These levels require a decision by a named person.
+    # Only a human reviewer can set the following levels.
     RESTRICTED = 4
     ENDED = 5
 
@@ -45,7 +45,7 @@ class StandingRule:
 
 
 class Conduct(NamedTuple):
-    """A courier's offer counts (accepted, released, declined and answered) and safety report count.
+    """A courier's counts of offers accepted, declined and answered, jobs given up (released), and safety reports.
 
     The counts decay with the same half-life as ratings. The stored values apply at ``as_of_s`` (Unix seconds).
     """

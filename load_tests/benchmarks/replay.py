@@ -44,7 +44,7 @@ def run(
     ] = 0.0,
     all_day: Annotated[bool, typer.Option(help="Keep couriers online all day instead of using shifts.")] = False,
 ) -> Result:
-    """Replay a generated day in a single process, with one job per courier, and compute all measures."""
+    """Replay a generated day or a trace in a single process, and compute all measures."""
     if trace is None:
         print_progress("Generating the day")
         day = generate_day(requests, couriers, seed, all_day, stops_share=stops_share)

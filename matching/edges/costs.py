@@ -11,7 +11,7 @@
 - courier_waiting: a bonus for the courier's idle time.
 - income_gap: a bonus for couriers who earn less per hour than the market average. Its weight is the maximum bonus.
 
-Parcels are not urgent, so they incur no pickup_time, lateness or detour cost.
+On a route, parcels incur no pickup_time or lateness cost, and no detour cost other than a slow courier's extra time.
 
 ``Weights`` sets the weight of each term. Times use each courier's own pace, but the direct trip is measured for the
 fastest courier in the round. A slower courier's extra time therefore counts as both detour and deadhead; see
@@ -196,7 +196,7 @@ def compute_route_terms(
     extra_trip_s = compute_extra_trip_s(problem, jobs, courier[:, None]).sum(axis=1, keepdims=True)
     deadhead_s = schedule.driven_s - unchanged.driven_s - direct_legs_s.sum(axis=1)[:, None] + extra_trip_s
 
-    # Service times for the new jobs. Parcels are masked out here, except in the overdue term.
+    # When the new jobs' stops are served. Parcels are masked out here, except in the overdue term.
     is_urgent = ~problem.jobs.is_parcel[jobs][:, None, :]
     ready_s = problem.jobs.ready_in_s[jobs][:, None, :]
     pickup_s = schedule.served_s[:, :, points.pickups]

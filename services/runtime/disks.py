@@ -34,7 +34,7 @@ class Disk:
     def measure(self) -> None:
         """Update the sizes. This can block indefinitely if a network disk hangs."""
         size = free = 0
-        with suppress(OSError):  # a missing directory is reported when a backup fails
+        with suppress(OSError):  # the backup itself reports a missing backup directory
             size, _, free = shutil.disk_usage(self.folder)
         self.free_bytes = free
         self.size_bytes = size

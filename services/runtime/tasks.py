@@ -50,7 +50,7 @@ async def end_tasks(tasks: Iterable[asyncio.Future[Any]]) -> None:
     while running:
         for task in running:
             task.cancel()
-        # In Python 3.11, asyncio.wait_for swallows a cancellation that arrives at the same time as its result.
+        # Keep cancelling: in Python 3.11, a task's asyncio.wait_for can swallow a cancellation.
         try:
             _, running = await asyncio.wait(running, timeout=CANCEL_EVERY_S)
         except asyncio.CancelledError:

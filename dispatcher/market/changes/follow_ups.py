@@ -144,7 +144,7 @@ def draft_follow_up(
 
 
 def _find_missed_stops(route: Sequence[job_pb.JobStop]) -> list[job_pb.JobStop]:
-    """Return the failed stops whose goods are still on board, which excludes stops that only load goods."""
+    """Return the failed stops whose goods are still on board. Stops that only load goods are excluded."""
     return [stop for stop in find_unretried_stops(route) if stop.unloaded.ByteSize() or not stop.loaded.ByteSize()]
 
 
@@ -261,7 +261,7 @@ def choose_follow_up(
 
 
 def price_without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, context: Context) -> job_pb.Job | None:
-    """Return the job priced as if it ended at the courier's position, or None unless only follow-ups remain."""
+    """Price the job as if it ended at the courier's position. Return None if its follow-ups cannot be dropped."""
     route = get_route(job)
     next_index = count_passed_stops(job)
     if not are_follow_ups(route[next_index:]) or route[LAST].HasField("arrive_time") or job.follow_up.called_off_by:
@@ -313,7 +313,7 @@ def _add_attempt(
     choice: courier_pb.Progress,
     by: job_pb.Actor.ValueType,
 ) -> list[job_pb.JobStop]:
-    """Return ``ahead`` with an attempt at ``stop`` and no return, which the policy adds again if goods remain."""
+    """Add an attempt at ``stop`` to ``ahead`` and drop any return. The policy restores it if goods remain."""
     if by == lifecycle.COURIER and stop.is_chosen and stop.state == job_pb.STOP_STATE_FAILED:
         # Every extra attempt and return would increase the fare and pay.
         raise WrongState("TRIED_AGAIN", "ask an operator to allow another attempt at this stop", job_id=job.job_id)

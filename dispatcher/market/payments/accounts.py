@@ -62,9 +62,9 @@ def _find_job(state: MarketState, job_id: str, events: Sequence[events_pb.Event]
 def _is_on_account(state: MarketState, job: job_pb.Job | None, postings: types_pb.Postings) -> bool:
     """Return whether postings remain outstanding until an operator settles them.
 
-    The client of a cash job cannot be charged immediately, so its postings go on account, except for adjustments.
-    Other jobs follow the policy that priced them until they end. Everything else follows the current policy, except
-    for gross wages, which are paid through payroll after deductions.
+    A cash job's postings, except adjustments, go on account because its client cannot be charged immediately. Other
+    open jobs use the policy that priced them, and everything else uses the current policy. Gross wages never go on
+    account, because payroll pays them after deductions.
     """
     if postings.legs[0].line == WAGES:
         return False

@@ -41,7 +41,7 @@ from gig.v1 import types_pb2 as types_pb
 
 # Movement of less than this many metres could be GPS jitter from a stationary phone.
 JITTER_M = 200
-# The approximate interval between the fixes kept in the trail. More recent fixes may still be replaced.
+# The approximate interval between the fixes kept in the trail. Fixes newer than this may still be replaced.
 TRAIL_GAP_US = 150 * SECOND
 # Each fix accounts for the time until the next one, up to this limit.
 MAX_GAP_US = 600 * SECOND
@@ -63,7 +63,7 @@ def build_reach(policy: policy_pb.Policy) -> Reach:
 
 
 def get_trail(state: MarketState, courier_id: str, since_us: int = 0) -> Sightings:
-    """Return a courier's recent GPS fixes with outliers removed. The trail is empty in a market without phones."""
+    """Return a courier's recent GPS fixes, minus outliers. Markets with no GPS data, such as replays, have none."""
     if state.phones is None:
         return Sightings.none()
     return remove_outliers(state.phones.trail(courier_id).since(since_us), build_reach(state.policy))
@@ -219,7 +219,7 @@ class Odometer:
 def _compute_worth(state: MarketState, job: job_pb.Job, metres: int, seconds: int) -> int:
     """Return the pay for a distance and time under a job's tariff or floors, whichever is higher, in minor units.
 
-    The amount ramps up from 0 over the first JITTER_M, or each extra job would earn base pay for the same distance.
+    The amount ramps up from 0 over the first JITTER_M, so that extra jobs cannot earn base pay for the same distance.
     """
     policy = state.policies_since(job.policy_version)[0]
     tariff = state.pay_tariff(job) or policy_pb.Tariff()

@@ -29,7 +29,7 @@ class AdviceProblem:
     """The input to an advice plugin.
 
     It contains the free couriers who have no open advice, and the cells with recent demand, supply or surge. There is
-    always at least one of each. All the couriers can take the same job kinds, and the cell data covers only those.
+    always at least one of each. All the couriers take the same job kinds, and the cell data covers only those kinds.
 
     The plugin returns (courier row, destination) pairs: ``[(0, (40.75, -73.98)), ...]``.
 

@@ -222,7 +222,7 @@ def map_invalid_ids(ids: Sequence[str], kind: str) -> dict[str, str]:
 # --- The command
 
 MARKET = "load"
-# One request in a thousand may fail.
+# The fraction of calls that are allowed to fail or be refused.
 ERROR_BUDGET = 0.001
 # Wall-clock seconds between a courier's location updates.
 POSITION_EVERY_S = 5.0

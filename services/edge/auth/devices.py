@@ -91,7 +91,7 @@ class Devices:
         return first.person_id == second.person_id and shares_market
 
     async def renew(self, token: str) -> tuple[str, Caller]:
-        """Exchange a token or invitation code for a new token and caller. Raises the same as ``verify_token``."""
+        """Exchange a token or invitation code for a new token and caller. See ``verify_token`` for the errors."""
         # Codes are single-use. This idempotency key lets the edge, and only the edge, retry the request.
         attempt = secrets.token_hex(16) if token.startswith(CODE) else ""
         return await self._fetch_session(token, SessionRequest(renew=token, attempt=attempt))

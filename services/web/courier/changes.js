@@ -37,7 +37,7 @@ function describeStop(old, stop) {
 
   // A new label alone doesn't count as a change, because the page adds labels to positions when it can.
   const hasMoved = JSON.stringify(old.place.position) !== JSON.stringify(stop.place.position);
-  // The market sets the times of a second attempt.
+  // A second attempt's times are set automatically, so report only a change of place.
   const lines = stop.firstAttemptId
     ? []
     : differences(valuesOf(old), valuesOf(stop)).map((line) => `${title} · ${line}`);

@@ -430,7 +430,7 @@ export function completion({ jobs: [job] }) {
   if (job.kind === "JOB_KIND_RIDE" && !job.hasAgreedFare) {
     ask("OversightService/GetPolicy")
       .then(({ policy }) => meterField.toggleAttribute("hidden", !policy.payments?.taximeter))
-      .catch(() => meterField.removeAttribute("hidden")); // the server rejects an amount if it has no taximeters
+      .catch(() => meterField.removeAttribute("hidden")); // the server rejects an amount if taximeters are disabled
   }
   const cash = el("input", AMOUNT);
   const time = el("input", { type: "datetime-local" });

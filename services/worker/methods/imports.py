@@ -59,7 +59,7 @@ from services.worker.views.page_tokens import decode_token, encode_token
 
 # The maximum number of rows to process in one request.
 MAX_PAGE_ROWS = 50
-# The time budget for one request, in wall seconds. It is checked between rows.
+# The time budget for one request, in wall-clock seconds. It is checked between rows.
 MAX_PAGE_S = 3.0
 # How many of a client's most recent jobs are compared with the file, to detect corrected dates and deleted rows.
 COMPARED_JOBS = 1500
@@ -87,7 +87,7 @@ class Import:
     _recipients: dict[str, Recipients] = field(default_factory=dict)
     # Recent jobs that do not match any row, by client ID. An edited row may correspond to one of them.
     _unmatched: dict[str, list[job_pb.Job]] = field(default_factory=dict)
-    # The clients for whom the file repeats a previously imported row.
+    # Clients with at least one row in this file that has been imported before.
     _repeating_clients: set[str] = field(default_factory=set)
 
     async def run(self) -> job_service_pb.ImportJobsResponse:
@@ -261,7 +261,7 @@ class Import:
     async def _find_on_other_day(
         self, row: job_service_pb.ImportedRow, order: OrderRow, context: ParseContext
     ) -> job_pb.Job | None:
-        """Return the order's existing job if its date has been corrected. Otherwise, fill in ``row.spec``."""
+        """Return the order's job if its date was corrected. Fill in ``row.spec`` unless the job was already moved."""
         reference = normalize_reference(order.cells.get("reference", ""))
         day = find_order_day(order.cells, context.zone)
         jobs = await self._list_unmatched_jobs(row.client_id, context)
@@ -293,7 +293,7 @@ class Import:
             self.previewed_jobs += 1
 
     def _build_key(self, *parts: str) -> commands.RequestKey:
-        """Return the idempotency key for placing or changing a job. The key ignores the page token and choices."""
+        """Return the idempotency key for placing or changing a job. It is the same for every page and retry."""
         return build_request_key(self.call)._replace(name=(*parts, self.call.request.request_id), digest=0)
 
     async def _find_job(self, job_id: str) -> job_pb.Job | None:
@@ -364,7 +364,7 @@ class Import:
         return job_pb.Job(stops=job.stops, fare=job.fare)
 
     async def _find_twin(self, client_id: str, identity: tuple[str, ...], context: ParseContext) -> job_pb.Job | None:
-        """Return the job imported from the same row, but with today's date added or removed.
+        """Return the job imported from a row that differs from this one only in whether it gives today's date.
 
         Return None unless that job is still open, or was placed today and has been completed.
         """
