@@ -314,11 +314,11 @@ def _announce(settings: Settings, ports: dict[str, int], market_ids: Sequence[st
         names = f"{len(market_ids)} markets: {', '.join(market_ids[:MAX_MARKETS_NAMED])}"
     if len(market_ids) > MAX_MARKETS_NAMED:
         names += " and others"
-    log.info("Ready: %s://%s (gRPC %s), %s; Ctrl-C stops it", scheme, http, grpc, names)
+    log.info("Ready: %s://%s (gRPC %s), %s; press Ctrl-C to stop", scheme, http, grpc, names)
 
     is_for_people = settings.first_operator or not is_local(settings.http_address)
     if is_for_people and not (settings.public_url or scheme).startswith("https"):
-        log.info("Phones share their position only over HTTPS: set up a proxy and public_url, see %s", GUIDE)
+        log.info("Phones can share their location only over HTTPS: set up a proxy and public_url; see %s", GUIDE)
     for link in links:
         invite_command = f"gig invite {Role.OPERATOR},{Role.REVIEWER} {settings.first_operator}"
         log.info("Sign in with this link. It works once; run `%s` for a new one.\n\n  %s\n", invite_command, link)

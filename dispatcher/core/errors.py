@@ -58,7 +58,7 @@ class UnclearAddress(InvalidField):
             place_list = "; ".join(
                 f"{place.label} ({place.position.latitude:.5f},{place.position.longitude:.5f})" for place in candidates
             )
-            text = f"has no clear match: write it in full, or send the position of one of these: {place_list}"
+            text = f"has no clear match: enter the full address, or send one of these positions: {place_list}"
             super().__init__(field, text, "ADDRESS_UNCLEAR")
         else:
             super().__init__(field, "matches no address: check its spelling, or send a position", "ADDRESS_NOT_FOUND")
@@ -203,7 +203,7 @@ class ClientLimitReached(DispatchError):
     """A client has reached the ClientLimits limit called ``name``. Retrying immediately will not help."""
 
     def __init__(self, reason: str, message: str, client_id: str, name: str, limit: int) -> None:
-        text = f"{message}, or ask an operator to raise the limit {name} of {client_id} at the desk"
+        text = f"{message}, or ask an operator to raise the {name} limit for {client_id} at the desk"
         super().__init__(reason, text, limit_name=name, limit=str(limit))
 
 

@@ -230,7 +230,7 @@ class MarketLock:
             try:
                 await self._leases.pool.execute("SELECT pg_terminate_backend($1)", row["pid"])
             except asyncpg.InsufficientPrivilegeError:
-                log.warning("this database user may not terminate the connection of %s", row["application_name"])
+                log.warning("this database user cannot terminate the connection of %s", row["application_name"])
 
     async def _describe_holder(self) -> str:
         """Describe the process that holds the lock."""

@@ -36,7 +36,7 @@ def _load_queries() -> dict[str, str]:
         _heading, *sections = text.split("\n-- name: ")
         for section in sections:
             name, _, statement = section.partition("\n")
-            assert name not in queries, f"two queries have the name {name}"
+            assert name not in queries, f"duplicate query name {name}"
             queries[name] = statement
 
     return queries

@@ -92,7 +92,7 @@ def reprice(job: job_pb.Job, plugin: Plugin, trip: PricingProblem) -> None:
 def _validate_amounts(result: object) -> tuple[int, int]:
     """Return (fare, pay), raising TypeError or ValueError unless both are integers from 0 to MAX_JOB_AMOUNT."""
     if not isinstance(result, tuple | list) or len(result) != 2:
-        raise TypeError(f"return the pair (fare, pay), not {result!r}")
+        raise TypeError(f"expected a (fare, pay) pair, got {result!r}")
 
     return validate_amount("fare", result[0]), validate_amount("pay", result[1])
 

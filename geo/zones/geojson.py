@@ -105,7 +105,7 @@ def _read(text: str, checked: bool, repair: bool = True) -> ZoneSet:
     document = read_features(text, checked)
     features = document.features
     if checked and len(features) > MAX_ZONES:
-        raise ZoneError(f"{len(features)} zones: at most {MAX_ZONES} are allowed; merge some, or draw fewer")
+        raise ZoneError(f"{len(features)} zones: at most {MAX_ZONES} are allowed; merge or remove some")
 
     labels = [_format_label(feature) for feature in features]
     violations = Violations(lambda index: labels[index])
@@ -143,7 +143,7 @@ def _read(text: str, checked: bool, repair: bool = True) -> ZoneSet:
 def _check_document(zones: list[Zone], built: BuiltPolygons, drawn_indices: list[int]) -> None:
     """Run the document-level checks, raising ZoneError if one fails."""
     if zones and not drawn_indices:
-        raise ZoneError("feature 0 has no geometry, and no other feature has one: draw at least one polygon")
+        raise ZoneError("feature 0 has no geometry, nor does any other feature: draw at least one polygon")
     _check_overlaps(built.polygons[drawn_indices])
 
     class_count = len({zone.kind for zone in zones} - {""})
@@ -235,7 +235,7 @@ def _check_overlaps(polygons: Geometries) -> None:
         if overlaps > MAX_OVERLAPS:
             raise ZoneError(
                 f"too many zones overlap: their bounding boxes overlap in more than {MAX_OVERLAPS} pairs;"
-                " merge some, or draw fewer"
+                " merge or remove some zones"
             )
 
 

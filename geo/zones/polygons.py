@@ -72,7 +72,7 @@ def build_polygons(
 
     point_count = int(shapely.get_num_coordinates(built.polygons).sum())
     if max_points is not None and point_count > max_points:
-        raise ZoneError(f"{point_count} points: at most {max_points} are allowed; draw the zones with fewer")
+        raise ZoneError(f"{point_count} points: at most {max_points} are allowed; simplify the zones")
 
     is_sound = shapely.is_valid(built.polygons) & (shapely.area(built.polygons) > 0)
     for index in np.flatnonzero(shapely.is_geometry(built.polygons) & ~is_sound).tolist():
@@ -129,7 +129,7 @@ def _parse_ring(positions: list[Any]) -> Floats:
     lengths = set(map(len, pairs))
     types = set(map(type, chain.from_iterable(pairs)))
     if lengths != {2} or not types.issubset({int, float}):
-        raise ValueError(f"{UNREADABLE}: a ring needs positions, each a list of two or more numbers")
+        raise ValueError(f"{UNREADABLE}: a ring must be a list of positions, each with two or more numbers")
 
     padding = pairs[:1] * (4 - len(pairs))  # a closed ring has at least four points
     try:

@@ -255,7 +255,7 @@ def _load_variant(variant: Variant, trace: Trace) -> design.Variant:
         policy = preparing.get_default_policy(trace.metadata)
     if not isinstance(policy, str | Path | Policy):
         raise ExperimentError(
-            f"variants: the policy of {variant.label!r} is a {type(policy).__name__}: give a preset's name, a file or "
+            f"variants: the policy of {variant.label!r} is a {type(policy).__name__}: use a preset name, a file or "
             "a result of load_policy, and pass plugins by keyword, as in matcher=function"
         )
 

@@ -107,7 +107,7 @@ def generate_trace(
 
     is_pair = isinstance(hours, Sequence) and len(hours) == 2
     if not (is_pair and all(hour in range(25) for hour in hours) and hours[0] < hours[1]):
-        raise TraceError(f"hours must be an earlier and a later hour from 0 to 24, such as (16, 20), not {hours!r}")
+        raise TraceError(f"hours must be an increasing pair of hours from 0 to 24, such as (16, 20), not {hours!r}")
 
     if not (isinstance(stops_share, Real) and 0 <= stops_share <= 1):
         raise TraceError(f"stops_share must be from 0 to 1, not {stops_share!r}")

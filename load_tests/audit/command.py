@@ -65,7 +65,7 @@ async def audit(
     docs/guides/audit.md for the methods and table formats.
     """
     if (candidates or layout) and source is None:
-        fail("--candidates and --layout need a table as the argument", USAGE)
+        fail("--candidates and --layout require a table as the source argument", USAGE)
     if out is not None:
         out.mkdir(parents=True, exist_ok=True)
 

@@ -140,7 +140,7 @@ def _read_table(source: Table, origins: Mapping[str, Origin], tally: Tally) -> p
     path = source if isinstance(source, Path) else Path("table")
     for name, origin in origins.items():
         if len(list_parts(origin)) > 1 and not name.endswith(("_time", "_id")):
-            raise TraceError(f"layout: {name} must be a single column. Only times and IDs can be joined from several")
+            raise TraceError(f"layout: {name} must be a single column. Only times and IDs can span multiple columns")
 
     mapped = {normalise_name(part) for origin in origins.values() for part in list_parts(origin)}
     try:

@@ -104,7 +104,7 @@ def run(
     instances = _find_instances(folder)
     if not instances:
         raise TraceError(
-            f"{folder} contains no instance: a folder with orders.txt (MDRP), order (Ele.me) or orders.csv (Rappi)"
+            f"{folder} has no instance: expected a folder with orders.txt (MDRP), order (Ele.me) or orders.csv (Rappi)"
         )
 
     peers_folder = folder.resolve().parent if instances == [folder] else folder

@@ -170,7 +170,7 @@ def parse_published_figures(texts: Sequence[str]) -> dict[str, float]:
         except ValueError:
             figures[name] = 0.0
         if not (isfinite(figures[name]) and figures[name] > 0):
-            raise TraceError(f"--published {text}: give a number above 0, such as {name}=0.5")
+            raise TraceError(f"--published {text}: expected a positive number, such as {name}=0.5")
 
     return figures
 

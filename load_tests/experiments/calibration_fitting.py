@@ -288,7 +288,7 @@ def fit_fleet(
 
     couriers = published.get("couriers") or float(np.mean([count_recorded_couriers(day) for day in days]))
     if not couriers and "hours" not in published:
-        advice = "give those of a mean day with --published couriers=NUMBER --published hours=NUMBER"
+        advice = "specify the daily averages with --published couriers=NUMBER --published hours=NUMBER"
         return behaviour, [f"fleet: not fitted, because the trace has no couriers and hours; {advice}"]
 
     chains = behaviour.couriers.shifts.chains or Chains()

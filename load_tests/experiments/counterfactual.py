@@ -285,7 +285,7 @@ def counterfactual(
     Any other change is simulated, which shows totals, distributions and how closely the baseline reproduces the log.
     """
     if bool(change) == (policy is not None):
-        fail("specify a change: either --set FIELD=VALUE, once or several times, or --policy", USAGE)
+        fail("specify a change: either --set FIELD=VALUE (repeatable) or --policy", USAGE)
 
     with exit_on_trace_error():
         with progress_bar(f"Reading {log.name}"):

@@ -66,7 +66,7 @@ class Experiment:
         for variant in self.variants:
             label = variant.label
             if not (isinstance(label, str) and label.strip(". ") and label.isprintable()):
-                raise ExperimentError(f"variants: {label!r:.60} cannot be a label: use a name such as 'patient'")
+                raise ExperimentError(f"variants: {label!r:.60} is not a valid label: use a name such as 'patient'")
 
             # Some file systems are case-insensitive.
             folder = variant.folder_name.casefold()

@@ -71,7 +71,7 @@ def open_workers(processes: int | None, ray: str | None = None) -> Iterator[Work
         return
 
     if processes is not None and ray != "local":
-        raise ExperimentError("a Ray cluster decides how many replays run at a time: leave out processes (--processes)")
+        raise ExperimentError("the Ray cluster controls how many replays run at once: omit processes (--processes)")
 
     # Import lazily, because Ray is an optional dependency.
     from load_tests.experiments.ray_cluster import ray_cluster

@@ -112,8 +112,8 @@ class _Pickler(cloudpickle.Pickler):
             self.dump(plugin)
         except Exception as error:  # pickling a user's object can raise any exception
             raise PluginError(
-                f"the {plugin.kind} {plugin.name} cannot be copied for each replay ({error}): create that object "
-                "inside the function"
+                f"the {plugin.kind} {plugin.name} cannot be copied for each replay ({error}): create the offending "
+                "object inside the function"
             ) from error
 
     def reducer_override(self, value: Any) -> object:

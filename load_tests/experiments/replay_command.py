@@ -157,7 +157,7 @@ def replay(
         if roads is not None and is_instance:
             fail("--roads cannot be used with a benchmark instance, which has its own travel times", USAGE)
         if daily and is_instance:
-            fail("--daily: a benchmark instance has no calendar days; leave the option out", USAGE)
+            fail("--daily: a benchmark instance has no calendar days; omit this option", USAGE)
 
         has_experiment_options = any(option is not None for option in (seeds, behaviour, since, until, window))
         has_plugins = any(PLUGIN.search(text) for text in policy_texts)
@@ -169,7 +169,7 @@ def replay(
             return
         if instance_format == "cargo":
             fail(
-                "a cargo instance needs its own rules: use one policy, without --seeds, --behaviour, plugins or a"
+                "a cargo instance runs under its own rules: use one policy, without --seeds, --behaviour, plugins or a"
                 " time range",
                 USAGE,
             )

@@ -131,7 +131,7 @@ class Simulation:
         name = self.policy.matching.matcher
         if name and matcher is None:
             raise PolicyError(
-                f"matching.matcher: a replay imports {name} only on request: add +matcher={name} to the policy"
+                f"matching.matcher: replays do not import {name} automatically: add +matcher={name} to the policy"
             )
 
         for round_ in self.rounds(progress):

@@ -197,7 +197,7 @@ def _to_naive(column: pa.ChunkedArray) -> pa.ChunkedArray:
         return _parse_texts(column)
     if pa.types.is_null(column.type):
         return column.cast(pa.timestamp("us"))
-    raise TraceError(f"expected a column of times, got {column.type}")
+    raise TraceError(f"expected a timestamp column, got {column.type}")
 
 
 def _parse_texts(texts: pa.ChunkedArray) -> pa.ChunkedArray:

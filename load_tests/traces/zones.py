@@ -326,7 +326,7 @@ def _require_degrees(outlines: dict[int, BaseGeometry]) -> dict[int, BaseGeometr
         if not (np.isfinite(west) and np.isfinite(north)):
             raise TraceError(f"zone {zone} has no area")
         if west < -180 or east > 180 or south < -90 or north > 90:
-            raise TraceError("the coordinates are not degrees, and there is no .prj file with their projection")
+            raise TraceError("the coordinates are not in degrees, and no .prj file specifies their projection")
 
     return outlines
 
@@ -335,9 +335,7 @@ def _find_id_column(names: list[str]) -> int:
     for name in ID_NAMES:
         if name in names:
             return names.index(name)
-    raise TraceError(
-        f"has no column with the zone number; expected one of {', '.join(ID_NAMES)}, found: {', '.join(names)}"
-    )
+    raise TraceError(f"has no zone number column; expected one of {', '.join(ID_NAMES)}, found: {', '.join(names)}")
 
 
 def _draw_around_centroids(batches: list[pa.Table], rng: np.random.Generator) -> ZonePoints:

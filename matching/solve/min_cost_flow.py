@@ -76,7 +76,7 @@ def solve(job: Ints, courier: Ints, cost: Ints, unmatched: Ints) -> Ints:
     add_unit_arcs(job_nodes, np.full(job_count, sink), unmatched)
 
     if graph.solve() != graph.OPTIMAL:
-        raise SolverFailed(f"min-cost flow over {job_count} jobs and {used_couriers.size} couriers found no optimum")
+        raise SolverFailed(f"no optimal min-cost flow found for {job_count} jobs and {used_couriers.size} couriers")
 
     chosen_edges = useful_edges[np.flatnonzero(graph.flows(arcs))]
     edge_of[job[chosen_edges]] = chosen_edges

@@ -76,7 +76,7 @@ def observe_tables(
     candidates = CANDIDATES.to_frame()
     if candidate_table is not None:
         if "offer_id" not in offer_table:
-            raise AuditError("offers: the column offer_id is required with a table of candidates")
+            raise AuditError("offers: the column offer_id is required when a candidates table is provided")
         candidates = _parse_candidates(_Parser(candidate_table, "candidates", units, notes), offers, by)
 
     return Observations(

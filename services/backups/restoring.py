@@ -113,7 +113,7 @@ def restore_settings(backup: Path, manifest: Manifest, settings: Settings, undo:
 
     file = Path(FILE)
     if os.path.lexists(file):
-        raise BackupError(f"{file} exists, but is not a file: restore in an empty folder")
+        raise BackupError(f"{file} exists, but is not a file: restore into an empty folder")
 
     _copy_new_file(backup / SETTINGS_FILE, file, undo)
     flags = {name: getattr(settings, name) for name in LOCATIONS if settings.origin(name) == "flag"}
@@ -178,7 +178,7 @@ def restore_files(
         elif Path(os.path.realpath(target)).is_relative_to(root.resolve()):
             _copy_new_file(source, target, undo)
         else:
-            raise BackupError(f"a symbolic link puts {target} outside {root.resolve()}: restore in an empty folder")
+            raise BackupError(f"a symbolic link puts {target} outside {root.resolve()}: restore into an empty folder")
 
 
 # --- The database
@@ -271,7 +271,7 @@ async def check_empty(dsn: str) -> None:
 
     if logs:
         raise BackupError(
-            f"market {min(logs)!r} already has events here: restore in an empty folder, or set --database-url to an "
+            f"market {min(logs)!r} already has events here: restore into an empty folder, or set --database-url to an "
             "empty database"
         )
 

@@ -49,7 +49,7 @@ class BackupSchedule:
         try:
             newest = await asyncio.wait_for(asyncio.to_thread(read_newest_manifest, self._folder), READ_LIMIT_S)
         except (OSError, ValueError):  # the first hourly backup will report the cause
-            log.warning("cannot read %s, so the server starts without backing up first", self._folder)
+            log.warning("cannot read %s, so the server is starting without backing up first", self._folder)
             return
 
         if newest is not None:

@@ -87,7 +87,7 @@ class Call(Generic[M]):
         Raises NotAllowed if the record belongs to someone else and the caller's role is limited to its own data.
         """
         if person_id != self.caller.person_id and self.caller.role not in get_access_rule(self.method).all:
-            raise NotAllowed("NOT_YOURS", "this belongs to another person", method=self.method)
+            raise NotAllowed("NOT_YOURS", "this resource belongs to another user", method=self.method)
         self.report(person_id)
 
     def authorize_party(self, parties: Mapping[Role, str]) -> None:

@@ -28,6 +28,6 @@ def add_tracing(market_calls: MarketCalls, component: str, market_id: str = "") 
     try:
         from services.calls.spans import TracedWorker, get_tracer
     except ModuleNotFoundError as error:
-        log.warning("calls are not traced: %s is missing. %s", error.name, install_advice("tracing"))
+        log.warning("tracing is disabled: %s is missing. %s", error.name, install_advice("tracing"))
         return market_calls
     return TracedWorker(market_calls, get_tracer(component), market_id)

@@ -238,7 +238,7 @@ class Worker:
                 if replica.stalled and find_standbys(able, replica.market_id)
             ]
             for replica in leaving:
-                log.error("giving up market %r: this worker cannot write its log, and a standby can", replica.market_id)
+                log.error("giving up market %r: this worker cannot write its log, but a standby can", replica.market_id)
                 self._unwritable_id = replica.market_id
             await asyncio.gather(*(replica.give_up() for replica in leaving))
 

@@ -237,7 +237,7 @@ def choose_role(method: Method, caller: Caller, requested_role: str, request: Me
         foreign_field = own_field
 
     if foreign_field:
-        raise NotAllowed("NOT_YOURS", f"{foreign_field} must be your own id", method=method.path)
+        raise NotAllowed("NOT_YOURS", f"{foreign_field} must be your own ID", method=method.path)
     raise _not_your_role(method)
 
 

@@ -224,7 +224,7 @@ class Edge:
         except PortTaken:
             if self._settings.metrics_address is not None:
                 raise PortTaken(f"cannot listen on {address}: choose another with --metrics-address") from None
-            log.warning("%s is taken: set --metrics-address to give the metrics a fixed port", address)
+            log.warning("%s is already in use: set --metrics-address to give the metrics a fixed port", address)
             port = await self._metrics_port.enter_async_context(serve_at(f"{host}:0"))
 
         log.info("metrics are at http://%s:%d/metrics", host, port)

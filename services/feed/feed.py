@@ -164,7 +164,7 @@ class MarketFeed:
         async for event in self._log.read():
             if secret := event.market_opened.secret or event.market_resumed.secret:
                 return bytes(secret)
-        raise FeedError("the market needs a secret, which it gets at its next start: restart its server or worker")
+        raise FeedError("the market has no secret yet: restart its server or worker to generate one")
 
     def _build_message(self, event: events_pb.Event, redaction: FeedRedaction) -> Message:
         if event.HasField("policy_set"):

@@ -153,7 +153,7 @@ async def read_events(client: Client, filters: Sequence[str], since: timedelta |
             reader = await client.jetstream().pull_subscribe("", stream=streams.EVENTS, config=config)
             delivered = (await reader.consumer_info()).delivered
         except NotFoundError:
-            raise FeedError(f"there is no stream {streams.EVENTS}: start `gig feed run`") from None
+            raise FeedError(f"the stream {streams.EVENTS} does not exist: start `gig feed run`") from None
 
         stream_sequence = delivered.stream_seq if delivered else 0
         with suppress(ConsumerLost):  # the caller stalled for too long, as in `gig feed tail | less`

@@ -76,7 +76,7 @@ class SystemUser:
             return cls(entry.pw_uid, entry.pw_gid, switch=True)
 
         raise EmbeddedPostgresError(
-            "PostgreSQL does not run as root, and there is no user named postgres or nobody: add one, start "
+            "PostgreSQL cannot run as root, and there is no user named postgres or nobody: add one, start "
             "as another user, or set GIG_DATABASE_URL"
         )
 
@@ -180,7 +180,7 @@ class EmbeddedPostgres:
 
         if closed_folder := self._user.find_closed_folder(self.data_dir):
             raise EmbeddedPostgresError(
-                f"PostgreSQL does not run as root, and the other user cannot enter {closed_folder}: choose another "
+                f"PostgreSQL cannot run as root, and its system user cannot access {closed_folder}: choose another "
                 f"--data-dir (for example /var/lib/gig-dispatch), or run chmod o+x {closed_folder}"
             )
 
@@ -272,7 +272,7 @@ class EmbeddedPostgres:
         """Create the socket directory, accessible only to the server's user and root."""
         folder = Path(tempfile.mkdtemp(prefix="gig-", dir="/tmp" if Path("/tmp").is_dir() else None))
         if len(str(folder)) > MAX_SOCKET_DIR_LENGTH:
-            raise EmbeddedPostgresError(f"the path of the temporary directory is too long for a socket: {folder}")
+            raise EmbeddedPostgresError(f"the temporary directory path is too long for a socket: {folder}")
         os.chown(folder, self._user.uid, self._user.gid)
         return folder
 

@@ -68,7 +68,7 @@ def prepare(
     from services.local.street_tiles import write_street_tiles
 
     if not extract.is_file():
-        raise RoadsError(f"there is no file {extract}: give an OpenStreetMap extract such as city.osm.pbf")
+        raise RoadsError(f"{extract} does not exist: specify an OpenStreetMap extract such as city.osm.pbf")
     if out.name in ("", ".."):
         raise RoadsError(f"--out {out}: must end with a name for the network, such as roads/city")
 

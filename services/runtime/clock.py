@@ -66,7 +66,7 @@ class MarketClock:
             log.warning("market %r: %s", market_id, problem)
             self._logged_skew_us = skew_us
         else:
-            log.info("market %r: its clock agrees with the system clock again", market_id)
+            log.info("market %r: its clock is back in sync with the system clock", market_id)
             self._logged_skew_us = 0
 
 

@@ -140,6 +140,6 @@ def _serve(pipe: Connection, initializer: Callable[..., object] | None, initargs
 
 def _end_with_parent() -> None:
     parent = multiprocessing.parent_process()
-    assert parent is not None, "this is a child process"
+    assert parent is not None, "must be called in a child process"
     parent.join()
     os._exit(0)

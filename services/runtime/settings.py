@@ -580,11 +580,11 @@ class Settings(BaseSettings):
         """Return the market ID for a single-market command. Raises SettingsError unless exactly one is selected."""
         if len(self.market) > 1:
             raise SettingsError(
-                f"market ({self.origin('market')}): this command works with one market, not with "
+                f"market ({self.origin('market')}): this command takes a single market, but got "
                 f"{', '.join(self.market)}: set --market to one of them"
             )
         if self.markets is not None and "market" not in self.model_fields_set:
-            raise SettingsError(f"this command works with one market: set --market to one of those in {self.markets}")
+            raise SettingsError(f"this command takes a single market: set --market to one of those in {self.markets}")
         return self.market[0]
 
     @property

@@ -437,7 +437,7 @@ class MarketHost:
             restored=self.database.store.is_restored,
         )
         if queries.used_roads(self.market) and not self.runtime.routes.roads.profiles:
-            text = "market %r used roads, but this server has none: trips are now straight lines. Set --roads"
+            text = "market %r used a road network, but this server has none: using straight lines. Set --roads"
             log.warning(text, self.market_id)
         self.runtime.apply_and_append(events)
 

@@ -181,7 +181,7 @@ class Markets:
 
         for config, result in zip(self._configs, results, strict=True):
             if isinstance(result, BaseException):
-                log.error("market %r failed to load and is not served: %s", config.market_id, describe_failure(result))
+                log.error("market %r failed to load and is unavailable: %s", config.market_id, describe_failure(result))
             else:
                 self._serve(result)
 

@@ -52,7 +52,7 @@ def check_receipt(receipt: log_pb.Receipt) -> tuple[Checkpoint, list[ProvedLine]
     if open_note(receipt.attribution, receipt.verifier_key) != build_attribution(receipt):
         raise ProofError("the receipt was signed for a different person or different lines")
     if not receipt.worker_id.isprintable():
-        raise ProofError("worker_id has control characters")
+        raise ProofError("worker_id contains control characters")
 
     try:
         return checkpoint, [line for entry in receipt.entries for line in _check_entry(entry, checkpoint)]
@@ -75,7 +75,7 @@ def _check_entry(entry: log_pb.ReceiptEntry, checkpoint: Checkpoint) -> list[Pro
     texts = pay["job_id"], pay["review_id"], pay["currency_code"]
     # Anyone can sign a receipt with their own key, and could use control characters to hide that key in a terminal.
     if not "".join(texts).isprintable():
-        raise ProofError(f"event {sequence} has control characters")
+        raise ProofError(f"event {sequence} contains control characters")
 
     return [
         ProvedLine(

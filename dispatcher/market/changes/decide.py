@@ -381,11 +381,11 @@ def _get_open_change(
 
     if change.state != expected:
         name = value_name(job_pb.JobChangeState, change.state)
-        text = f"the state of this change is {name}: it needs no answer"
+        text = f"this change is {name} and is not awaiting an answer"
         raise WrongState(f"CHANGE_{name.upper()}", text, job_id=job.job_id)
 
     if now_us >= timestamp_us(change.expire_time):
-        text = "this price has expired: ask again"
+        text = "this price has expired: ask for a new one"
         if expected == ASKED:
             text = "the deadline for answering this change has passed"
         raise WrongState("CHANGE_EXPIRED", text, job_id=job.job_id)

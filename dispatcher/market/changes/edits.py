@@ -72,7 +72,7 @@ def build_requested_change(
 
     if stops == get_route(job) and not change.HasField("attributes"):
         field = _get_first_set_field(request)
-        text = "changes nothing: set another value"
+        text = "changes nothing: set a different value"
         if field not in ("spec", "moved_stop"):
             text += ", or set replace to remove what you leave out"
         raise InvalidField(field, text, "NO_CHANGE")

@@ -210,7 +210,7 @@ def choose_follow_up(
     now_us = context.now_us
     if job.follow_up.called_off_by and choice.step == courier_pb.PROGRESS_STEP_TRY_AGAIN:
         if by == lifecycle.COURIER and job.follow_up.called_off_by != by:
-            raise WrongState("CALLED_OFF", "an operator has called this delivery off: ask them", job_id=job.job_id)
+            raise WrongState("CALLED_OFF", "an operator has called this delivery off: ask the desk", job_id=job.job_id)
         called_off_job = job
         job = resume(called_off_job)
         count_follow_up(job.follow_up, called_off_job, job.fare, job.pay)
@@ -221,7 +221,7 @@ def choose_follow_up(
     ahead = get_route(current_job)[next_index:]
     is_return = choice.step == courier_pb.PROGRESS_STEP_RETURN
     if behind[LAST].state == job_pb.STOP_STATE_OPEN and behind[LAST].purpose == SECOND_ATTEMPT:
-        text = "the courier is at a second attempt: report it as COMPLETED or FAILED first"
+        text = "a second attempt is in progress: report it as COMPLETED or FAILED first"
         raise WrongState("STOP_OPEN", text, job_id=job.job_id)
 
     visible_position = get_pricing_position(state, job, at_us, context)
@@ -257,7 +257,7 @@ def choose_follow_up(
     next_stop = get_route(new_job)[next_index]
     plan = draft_new_stops(state, job, new_job, next_stop, by=by, position=visible_position, drafts=context)
     if plan.overload and new_stops[FIRST].loaded.ByteSize():
-        raise WrongState("NO_ROOM", "the vehicle has no room for the load of this stop", job_id=job.job_id)
+        raise WrongState("NO_ROOM", "the vehicle has no room for this stop's load", job_id=job.job_id)
 
 
 def price_without_follow_ups(state: MarketState, job: job_pb.Job, at_us: int, context: Context) -> job_pb.Job | None:
@@ -335,7 +335,7 @@ def _add_attempt(
         and choice.HasField("place")
         and measure_distance_m(state, first_attempt, attempt) > MAX_COURIER_CORRECTION_M
     ):
-        text = f"is more than {MAX_COURIER_CORRECTION_M} m from the ordered place: ask an operator to correct it"
+        text = f"is more than {MAX_COURIER_CORRECTION_M} m from the original address: ask an operator to correct it"
         raise InvalidField("place", text, "TOO_FAR")
 
     other_stops = [other for other in ahead if other.purpose != RETURN and other != stop]
@@ -359,7 +359,7 @@ def are_follow_ups(stops: list[job_pb.JobStop]) -> bool:
 def _replace_attempts_with_return(job: job_pb.Job, ahead: list[job_pb.JobStop]) -> job_pb.JobStop:
     """Return the job's existing return stop, or a new one to replace the second attempts in ``ahead``."""
     if not are_follow_ups(ahead):
-        text = "goods can only be returned after the last ordered stop: serve it first, or report that nobody is there"
+        text = "goods can only be returned after the last booked stop: complete it, or report that nobody is there"
         raise WrongState("NOT_FAILED", text, job_id=job.job_id)
     return ahead[LAST] if is_returning(job) else build_return_stop(job)
 
@@ -410,7 +410,7 @@ def draft_new_stops(
     # A manually chosen attempt means that the recipient is available now, so it goes ahead of the rest of the tour.
     comes_next = next_stop.purpose == SECOND_ATTEMPT and by != lifecycle.RULE
     plan = plan_after_change(state, new_job, position, drafts.now_us, comes_next=comes_next)
-    assert plan is not None, "the job has a courier"
+    assert plan is not None, "the job must have a courier"
 
     is_return = next_stop.purpose == RETURN
     kind = job_pb.FOLLOW_UP_KIND_RETURN if is_return else job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT

@@ -103,7 +103,7 @@ def check_edit(
         return _get_terms(new_stops, *changeable_fields) == _get_terms([old_route[index]], *changeable_fields)
 
     if handover and not options.get("by_operator") and not keeps_stop(handover):
-        text = "another courier takes over the job: keep the stop of the handover, as the first open one"
+        text = "another courier is taking over the job: keep the handover as the first open stop"
         raise WrongState("HANDOVER_OPEN", text, job_id=job.job_id)
 
     for index, stop in enumerate(old_route[: count_passed_stops(job)]):
@@ -493,7 +493,7 @@ def check_vehicle(state: MarketState, new_job: job_pb.Job, field: str) -> None:
     if bars_vehicle(state, new_job):
         raise InvalidField(field, "is in a zone that does not allow the assigned courier's vehicle", "ZONE")
     if lacks_route(state, new_job):
-        raise InvalidField(field, "cannot be reached with the vehicle of the job's courier", "NO_WAY")
+        raise InvalidField(field, "cannot be reached with the assigned courier's vehicle", "NO_WAY")
 
 
 def copy_cheapest(*prices: types_pb.Price) -> types_pb.Price:

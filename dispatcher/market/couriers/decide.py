@@ -244,7 +244,7 @@ def get_working_courier(
     """Return an online courier, or raise NotFound or WrongState. Reject a closing shift unless it can end now."""
     courier = _get_online_courier(state, courier_id)
     if courier.closing and not can_end_now(state, courier, keeper):
-        text = "the shift is already ending: it ends with the last drop-off"
+        text = "the shift is already ending: it will end after the last drop-off"
         raise WrongState("ALREADY_CLOSING", text, job_id=courier.job_ids[0])
     return courier
 

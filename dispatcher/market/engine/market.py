@@ -452,7 +452,7 @@ class Market:
 
     def continue_as(self, other: Market) -> None:
         """Adopt the state of another copy of this market, which must be at the same sequence number."""
-        assert other.sequence == self.sequence, "the copy has caught up"
+        assert other.sequence == self.sequence, "the copy must have caught up"
         other.state.phones = self.state.phones
         other.use_roads(self.state.roads)
         self.state = other.state

@@ -179,5 +179,5 @@ def _loads_too_much(before: PlanProblem, after: PlanProblem) -> bool:
 
 
 def _build_capacity_error(job: job_pb.Job) -> WrongState:
-    text = "the vehicle has no room for this load: first report the stops that unload, or report this one as FAILED"
+    text = "the vehicle has no room for this load: report the unloading stops first, or report this one as FAILED"
     return WrongState("NO_ROOM", text, job_id=job.job_id)

@@ -110,7 +110,7 @@ def read_report(state: MarketState, job: job_pb.Job, progress: courier_pb.Progre
     if progress.goods_left and (step != FAILED or progress.stop or progress.nobody_there):
         raise InvalidField(f"{field}.goods_left", "is only allowed with FAILED for the whole job", "STOP_STEP")
     if progress.goods_left and not progress.reason.strip():
-        raise InvalidField(f"{field}.reason", "is required: write where the goods are", "REASON_REQUIRED")
+        raise InvalidField(f"{field}.reason", "is required: state where the goods are", "REASON_REQUIRED")
     if progress.HasField("place") and not follows_up:
         raise InvalidField(f"{field}.place", "is only allowed with the TRY_AGAIN and RETURN steps", "STOP_STEP")
 
@@ -424,7 +424,7 @@ def _build_no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int)
     """Build the cancellation event for a no-show. Raise WrongState if it is too early or the policy has no rule."""
     policy = state.get_job_policy(job)
     if not policy.jobs.HasField("no_show_after"):
-        text = "the policy of this market has no rule for no-shows"
+        text = "this market's policy has no rule for no-shows"
         raise WrongState("NO_SHOW_UNKNOWN", text, job_id=job.job_id)
 
     waited_us = at_us - _get_no_show_start_us(job)
@@ -543,7 +543,7 @@ def _report_stop(state: MarketState, job: job_pb.Job, report: Report, waited_unt
 def _draft_report(job: job_pb.Job, report: Report, drafts: Drafts) -> events_pb.StopReported:
     """Draft a StopReported event for a stop after the pickup. Raise WrongState for a duplicate arrival."""
     if report.step not in (COMPLETED, FAILED) and report.stop.HasField("arrive_time"):
-        raise WrongState("STOP_REPORTED", f"{format_stop_name(report.stop)} already has this report", job_id=job.job_id)
+        raise WrongState("STOP_REPORTED", f"{format_stop_name(report.stop)} was already reached", job_id=job.job_id)
     return drafts.add(stop_reported=_build_stop_event(job, report)).stop_reported
 
 

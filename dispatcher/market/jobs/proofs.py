@@ -79,7 +79,7 @@ def check_proof(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, code:
     if required_kind == job_pb.PROOF_KIND_CODE:
         if not code:
             location = name if stop.purpose == BETWEEN else f"the {name}"
-            text = f"this job needs its {name} code: ask for it at {location}, and send it in the field code"
+            text = f"this job requires the {name} code: ask for it at {location}, and send it in the code field"
             raise WrongState("CODE_REQUIRED", text, job_id=job.job_id)
         if code != compute_stop_code(state, job, stop):
             text = f"this is not the {name} code of job {job.job_id!r}: ask for the code again"

@@ -45,7 +45,7 @@ def report_ready(state: MarketState, request: ReportReadyRequest, context: Conte
     if job.kind != types_pb.JOB_KIND_DELIVERY:
         raise WrongState("JOB_KIND", "only deliveries have a ready time: use QuoteChange for a ride", job_id=job.job_id)
     if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or job.state == lifecycle.PICKED_UP:
-        text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: its ready time cannot change now"
+        text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: its ready time can no longer be changed"
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
     at_us = now_us
@@ -60,9 +60,7 @@ def report_ready(state: MarketState, request: ReportReadyRequest, context: Conte
     latest_us = max(min(max_postponed_us, closes_us), now_us)
     if not earliest_us <= at_us <= latest_us:
         side, bound_us = ("before", earliest_us) if at_us < earliest_us else ("after", latest_us)
-        text = (
-            f"must not be {side} {format_moment(bound_us, state.time_zone)}: move the pickup further with QuoteChange"
-        )
+        text = f"must not be {side} {format_moment(bound_us, state.time_zone)}: use QuoteChange for a larger change"
         raise InvalidField("ready_time", text, "READY_TIME")
 
     reported = context.add().ready_reported

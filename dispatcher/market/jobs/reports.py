@@ -122,8 +122,8 @@ def build_skipped_reports(job: job_pb.Job, report: StopReport) -> list[StopRepor
 def check_cash_reason(cash: job_pb.CashTaken, progress: courier_pb.Progress) -> None:
     """Raise InvalidField if the courier knowingly reports an amount other than the one due without giving a reason."""
     if differs_from_due(cash) and not (_is_shown(progress) or cash.reason):
-        text = f"is required, because {cash.due_minor_units} is due. If the app showed another amount, send it too"
-        raise InvalidField("progress.cash_reason", f"{text}, in shown_cash_minor_units", "REASON_REQUIRED")
+        text = f"is required, because {cash.due_minor_units} is due. If the app showed a different amount, send that"
+        raise InvalidField("progress.cash_reason", f"{text} in shown_cash_minor_units", "REASON_REQUIRED")
 
 
 def draft_cash(job: job_pb.Job, reports: Iterable[StopReport], drafts: Drafts) -> job_pb.Job:

@@ -294,8 +294,8 @@ def build_checked_plan(
     names = dict.fromkeys(violation.constraint for violation in violations)
     name_list = ", ".join(names)
     sentences = "; ".join(format_reason(violation.why_with_job) for violation in violations)
-    advice = "accept them by name" if CAPACITY.isdisjoint(names) else "choose a vehicle with more room"
-    text = f"the courier's plan would break constraints: {sentences}. To assign the job, {advice} ({name_list})"
+    advice = "explicitly accept these violations" if CAPACITY.isdisjoint(names) else "choose a vehicle with more room"
+    text = f"the courier's plan would violate constraints: {sentences}. To assign the job, {advice} ({name_list})"
     raise WrongState("PLAN_VIOLATIONS", text, constraints=name_list)
 
 
@@ -382,7 +382,7 @@ def _check_free(
         raise WrongState("TOO_MANY_JOBS", text, courier_id=courier_id)
 
     if any(courier_id == job.client_id for job in jobs):
-        raise WrongState("BLOCKED", "the courier has ordered this job: choose another courier", courier_id=courier_id)
+        raise WrongState("BLOCKED", "the courier is this job's client: choose another courier", courier_id=courier_id)
     if any(state.standing.blocks_between(job.client_id, courier_id) for job in jobs):
         text = "the courier and the client are blocked from being matched: call SetBlock first"
         raise WrongState("BLOCKED", text, courier_id=courier_id)

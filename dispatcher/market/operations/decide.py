@@ -52,7 +52,7 @@ def cancel_job(state: MarketState, request: InterveneRequest, context: Context) 
     fault = request.fault or job_pb.FAULT_PLATFORM
     if not call_off(state, job, by=lifecycle.OPERATOR, fault=fault, at_us=context.now_us, context=context):
         text = (
-            f"the goods of job {job.job_id!r} are already being returned, or cannot be. To end it without a return, "
+            f"the goods of job {job.job_id!r} cannot be returned or are already on their way back. To end the job, "
             "record the step FAILED, and state in the reason where the goods are"
         )
         raise WrongState("GOODS_ABOARD", text, job_id=job.job_id)
@@ -149,7 +149,7 @@ def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) 
 
 def _check_job(job: job_pb.Job, courier_id: str) -> None:
     if job.courier_id != courier_id or job.state == lifecycle.OFFERED:
-        text = f"job {job.job_id!r} is not assigned to this courier: omit it, and mention it in the reason"
+        text = f"job {job.job_id!r} is not assigned to this courier: omit this field, and mention the job in the reason"
         raise WrongState("NOT_THEIR_JOB", text, job_id=job.job_id, courier_id=courier_id)
 
 
@@ -163,7 +163,7 @@ def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id:
 
     if original.left_minor_units + adjustment.minor_units < 0:
         remainder = money.format_money(original.left_minor_units, state.policy.currency_code)
-        text = f"reverses too much: only {remainder} of the adjustment is left"
+        text = f"is too large: only {remainder} of the adjustment is left to reverse"
         raise InvalidField("adjustment.minor_units", text, "CORRECTION_TOO_HIGH")
 
 

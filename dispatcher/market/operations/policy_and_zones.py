@@ -60,7 +60,7 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
         raise InvalidField("effective_time", "must not be in the past", "PAST_EFFECT")
     if effective_us < earliest_us:
         notice = format_long_duration(duration_us(state.policy.notice_period))
-        text = f"must be at least {notice} from now: the current policy promises this notice"
+        text = f"must be at least {notice} from now: the current policy requires this much notice"
         raise InvalidField("effective_time", text, "NOTICE_TOO_SHORT")
 
     if effective_us > now_us:

@@ -72,7 +72,7 @@ def complete_job(state: MarketState, request: InterveneRequest, context: Context
         set_final_fare(job, completion.meter_minor_units)
     report = read_report(state, job, progress, "completion")
     if step == FAILED and job.state != lifecycle.PICKED_UP:
-        text = f"job {job.job_id!r} is not picked up: record the pickup first, or unassign or cancel the job"
+        text = f"job {job.job_id!r} has not been picked up: record the pickup first, or unassign or cancel the job"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
     previous_us = get_previous_step_us(job)
     at_us = _validate_step_time(state, completion, previous_us, context.now_us)

@@ -114,7 +114,7 @@ def settle_month(state: MarketState, request: commands.SettleMonth, context: Con
             open_amount = money.format_money(open_period.minor_units, currency)
             text = (
                 f"nothing was settled, because the balance of {seen_period.person_id!r} has changed since you read it: "
-                f"{open_amount} is now open. Reload the month and try again"
+                f"the open balance is now {open_amount}. Reload the month and try again"
             )
             raise WrongState("MONTH_CHANGED", text, person_id=seen_period.person_id)
 
@@ -231,7 +231,7 @@ def _check_amount(
             field = "direction"
         raise InvalidField(field, f"matches no balance. {_format_open_accounts(balances, currency)}", "NOTHING_OPEN")
     if entry.minor_units > max_amount:
-        text = f"must be at most {money.format_money(max_amount, currency)}, the open balance"
+        text = f"must be at most {money.format_money(max_amount, currency)}, the amount that can be settled"
         raise InvalidField(amount_field, text, "SETTLEMENT_TOO_HIGH")
 
 

@@ -142,7 +142,7 @@ def _check_expense_limits(
         currency = job.fare.total.currency_code
         limit = money.format_money(limits[expense.kind], currency)
         spent_text = money.format_money(spent, currency)
-        text = f"is too high: a job can have at most {limit} for {name}, and this one has {spent_text} already"
+        text = f"is too high: {name} expenses are limited to {limit} per job, and {spent_text} has already been claimed"
         raise InvalidField("minor_units", text, "EXPENSE_TOO_HIGH")
 
 

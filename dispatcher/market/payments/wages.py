@@ -164,7 +164,7 @@ def _check_times(state: MarketState, shift: Shift, request: commands.CorrectShif
     start_us = timestamp_us(shift.start_time)
     end_us = timestamp_us(shift.end_time)
     if not start_us <= end_us <= start_us + DAY_US:
-        raise InvalidField("end_time", "must be within 24 hours after the start")
+        raise InvalidField("end_time", "must be in the 24 hours after the start")
     if end_us > request.until_us:
         raise InvalidField("end_time", "must be in the past, and before a shift that is still running")
     if shift.breaks.seconds * SECOND > end_us - start_us:

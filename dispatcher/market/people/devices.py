@@ -99,7 +99,7 @@ def invite(state: MarketState, request: commands.InvitePerson, context: Context)
     devices = get_devices(state, request.person_id, request.wall_us)
     other_devices = [device for device in devices if device.device_id != request.device_id]
     if len(other_devices) >= MAX_DEVICES:
-        text = f"{request.person_id!r} has {MAX_DEVICES} devices and open invitations: sign some of them out first"
+        text = f"{request.person_id!r} has {MAX_DEVICES} devices and open invitations: revoke some of them first"
         raise WrongState("TOO_MANY_DEVICES", text)
 
     record = state.access.devices.get(request.device_id)

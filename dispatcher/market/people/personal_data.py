@@ -105,7 +105,7 @@ def check_erasable(state: MarketState, person_id: str) -> None:
         person_id in (interrupted.courier_id, interrupted.client_id)
         for interrupted in state.incidents.reported_late.values()
     ):
-        raise WrongState(OPEN_ACCOUNT, "a late report can still change your account: an operator must decide first")
+        raise WrongState(OPEN_ACCOUNT, "a late report can still change your account: an operator must review it first")
     if person_id in state.payments.balances or (state.policy.payments.on_account and _has_held_money(state, person_id)):
         raise WrongState(OPEN_ACCOUNT, "your account is open: an operator must settle or release it first")
 

@@ -22,7 +22,7 @@ def set_client_tariff(state: MarketState, request: SetClientTariffRequest, conte
     for index, fare in enumerate(request.fares):
         if fare.kind not in state.job_rules.rates:
             kind = format_choice(types_pb.JobKind, fare.kind)
-            raise InvalidField(f"fares[{index}].kind", f"{kind} is not a kind of job that the policy prices")
+            raise InvalidField(f"fares[{index}].kind", f"the policy has no fare for {kind} jobs")
 
     policy = Policy(fares=request.fares)
     for path, problem in (*find_tariff_violations(policy), *find_repeated_rows(policy)):

@@ -87,7 +87,7 @@ def decide(state: MarketState, request: DecideReviewRequest, context: Context) -
     review = _find_open_review(state, request.review_id)
     if not _has_claim(review, request.reviewer_id, now_us):
         raise WrongState(
-            "NOT_CLAIMED", "claim this review first: you have no claim, or it has expired", review_id=review.review_id
+            "NOT_CLAIMED", "claim this review first: your claim is missing or has expired", review_id=review.review_id
         )
 
     job_ids = find_involved_jobs(state, request.reviewer_id)
@@ -169,7 +169,7 @@ def _find_refusal(
     ):
         text = (
             "you cannot decide a review about a job or a rating in which you were involved, "
-            "or about a person with whom you have had a job"
+            "or about a person you have worked with"
         )
         return NotYours("PARTY", text, review_id=review.review_id)
 

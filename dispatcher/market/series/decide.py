@@ -104,7 +104,7 @@ def skip_date(state: MarketState, request: SkipSeriesDateRequest, context: Conte
 
     upcoming_days = map(agenda.pickups.to_date, agenda.iter_upcoming())
     if day < today or day not in takewhile(lambda other: other <= day, upcoming_days):
-        text = f"the series has no job to place on {request.date}: cancel the job if it is already placed"
+        text = f"the series has no job to place on {request.date}: cancel the job if it has already been placed"
         raise WrongState("NOTHING_TO_SKIP", text, series_id=series.series_id)
 
     _skip(agenda, [request.date], context.now_us)
@@ -196,7 +196,7 @@ def _plan(state: MarketState, agenda: Agenda, now_us: int) -> None:
     series = agenda.series
     next_us = agenda.next_times()
     if not next_us or next_us[0] > now_us + HORIZON_DAYS * DAY_US:
-        text = "has no further pickup within a year"
+        text = "has no more pickups within the next year"
         if agenda.pickups.count is not None and series.used_count >= agenda.pickups.count:
             text = f"COUNT must be more than {series.used_count}, because it includes the pickups so far"
         raise InvalidField(RULE_FIELD, text, "NO_PICKUP")

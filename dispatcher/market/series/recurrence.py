@@ -114,7 +114,7 @@ def _check_together(parts: dict[str, str]) -> None:
         if freq in {"DAILY", "WEEKLY"}:
             _refuse("BYDAY with a number needs FREQ=MONTHLY or FREQ=YEARLY")
         if not all(numbers):
-            _refuse("BYDAY must have a number for each day, or for none")  # dateutil finds no dates if they are mixed
+            _refuse("BYDAY cannot mix numbered and unnumbered days")  # dateutil finds no dates if they are mixed
         if max(numbers) > 5 and (freq == "MONTHLY" or "BYMONTH" in parts):
             _refuse("BYDAY must have numbers from 1 to 5 within a month")
 
@@ -167,7 +167,7 @@ def get_booked_time(spec: job_pb.JobSpec) -> BookedTime:
     """Return the booked time that a series repeats. Raise InvalidField if the job doesn't have one."""
     booked = find_booked_time(spec.kind, fill_order(job_pb.Job(), spec).stops[:])
     if booked is None:
-        raise InvalidField("spec.pickup_after", "is required, or dropoff_after: the series repeats this time of day")
+        raise InvalidField("spec.pickup_after", "is required unless dropoff_after is set: it sets the series' time")
     return booked
 
 

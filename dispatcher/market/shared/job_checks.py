@@ -83,7 +83,7 @@ def get_picked_up_job(state: MarketState, job_id: str, courier_id: str, addition
     """Return a job that the courier has picked up and not finished. ``addition`` is used in the error message."""
     job = get_held_job(state, job_id, courier_id)
     if job.state != lifecycle.PICKED_UP:
-        text = f"job {job.job_id!r} is not picked up yet: report PICKED_UP before you add {addition}"
+        text = f"job {job.job_id!r} has not been picked up yet: report PICKED_UP before adding {addition}"
         raise WrongState("NOT_PICKED_UP", text, job_id=job.job_id)
     return job
 
@@ -116,7 +116,7 @@ def check_stop_count(job: job_pb.Job) -> None:
     if len(get_route(job)) > MAX_ROUTE_STOPS or len(job.stops) > MAX_TOTAL_STOPS:
         text = (
             f"a job can have at most {MAX_ROUTE_STOPS} stops, or {MAX_TOTAL_STOPS} including removed ones: "
-            f"end it, and place another"
+            f"end this job and place a new one"
         )
         raise WrongState("TOO_MANY_STOPS", text, job_id=job.job_id)
 
@@ -280,7 +280,7 @@ def _check_intake(state: MarketState, job: job_pb.Job, before: job_pb.Job | None
     for zone in new_pickups:
         pause = state.pauses[zone]
         until = format_moment(timestamp_us(pause.until_time), state.time_zone)
-        text = f"there are no new pickups in the zone {zone!r} until {until}. Reason: {pause.reason}"
+        text = f"no new pickups are being accepted in zone {zone!r} until {until}. Reason: {pause.reason}"
         raise WrongState("INTAKE_PAUSED", text, zone=zone, until_time=pause.until_time.ToJsonString())
 
 

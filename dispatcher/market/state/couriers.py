@@ -114,7 +114,7 @@ class CourierColumns:
     def grow_to(self, number: int) -> None:
         """Grow the columns to include row ``number``. Raise ValueError if it is over MAX_NEW_ROWS past the end."""
         if number > self.latitude_e7.size + MAX_NEW_ROWS:
-            raise ValueError(f"courier number {number} is too far above the last one")
+            raise ValueError(f"courier number {number} is too far beyond the allocated rows")
         while number >= self.latitude_e7.size:
             self._grow(2 * self.latitude_e7.size)
 

@@ -45,7 +45,7 @@ class Requests(FeatureState):
         """
         key = compute_idempotency_key(secret, request)
         if hash_erased_call(key.call_key, key.digest) in self.by_key:
-            text = "this request was processed before your data was erased: use a new request_id for a new one"
+            text = "this request was processed before your data was erased: use a new request_id to send it again"
             raise WrongState("REQUEST_ERASED", text)
 
         earlier = self.by_key.get(key.call_key)

@@ -226,7 +226,7 @@ def check_streets(state: MarketState, job: job_pb.Job, exempt_points: Collection
 
     text = (
         f"is more than {street_distance_m(state.policy.travel)} m from a street of this market's map. Choose a place"
-        " nearer to a street, or ask the dispatch desk to enter it as a single order"
+        " closer to a street, or ask the dispatch desk to enter it as a single order"
     )
     raise InvalidField(get_spec_path(ranks[-1], "place.position"), text, "FAR_FROM_STREET")
 

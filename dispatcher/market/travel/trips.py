@@ -177,7 +177,7 @@ def _round_leg(leg: MeasuredLeg, rank: int) -> Leg:
     """
     metres, seconds, _ = leg
     if not (0 <= metres <= MAX_TRIP and 0 <= seconds <= MAX_TRIP):
-        raise InvalidField(get_spec_path(rank, "place.position"), "cannot be reached from the stop before it", "NO_WAY")
+        raise InvalidField(get_spec_path(rank, "place.position"), "cannot be reached from the previous stop", "NO_WAY")
     return Leg(round(metres), ceil(round(seconds, 6)))
 
 

@@ -97,7 +97,7 @@ class DistanceTracker:
     def _grow_to(self, number: int) -> None:
         """Grow the arrays to fit a courier number. Raise ValueError if it is more than MAX_NEW_ROWS past the end."""
         if number > self.metres.size + MAX_NEW_ROWS:
-            raise ValueError(f"courier number {number} is too far above the last one")
+            raise ValueError(f"courier number {number} is too far beyond the allocated rows")
 
         while number >= self.metres.size:
             self.logged = np.concatenate([self.logged, np.zeros_like(self.logged)], axis=1)

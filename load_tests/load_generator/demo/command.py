@@ -148,7 +148,7 @@ def demo(
     except CallError as error:
         fail(f"the server responded with {error.code.name}: {error}", FAILED)
     if result is None or result.market_s < FAST_FORWARD_S:
-        fail("interrupted before the start", INTERRUPTED)
+        fail("interrupted during startup", INTERRUPTED)
 
     log_settings = resolve({"data_dir": folder, "market": result.market.market_id, "database_url": ""})
     with exit_on_error():

@@ -213,7 +213,7 @@ class LoadScenario:
 
             if monotonic() > until_s:
                 raise RuntimeError(
-                    f"the market is not busy after {BUSY_LIMIT_S:g} s, probably because couriers respond too slowly: "
+                    f"the market did not get busy within {BUSY_LIMIT_S:g} s; couriers may be responding too slowly: "
                     "stop other work on this machine"
                 )
             await asyncio.sleep(POLL_S)

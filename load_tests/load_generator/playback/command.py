@@ -109,7 +109,7 @@ def find_problems(summary: dict[str, Any]) -> list[str]:
         if summary[name]:
             problems.append(f"{summary[name]} jobs or offers were {word}")
 
-    problems += [f"the log: {sentence}" for sentence in summary["violations"] or []]
+    problems += [f"event log violation: {sentence}" for sentence in summary["violations"] or []]
     return problems
 
 
@@ -138,14 +138,14 @@ def _describe_summary(summary: dict[str, Any]) -> list[str]:
         f"{summary['requests']:,} requests in {summary['wall_s']:g} s ({summary['requests_per_s']:g}/s), with up to"
         f" {summary['couriers_online_most']:,} couriers online.",
         f"Jobs: {states or 'none'}. Lost {summary['lost']}, duplicated {summary['doubled']}."
-        f" Not ordered: {summary['not_ordered']:,}.",
+        f" Chose not to order: {summary['not_ordered']:,}.",
         f"{summary['faults']:,} of {summary['calls']:,} calls failed, {summary['refused_calls']:,} were refused. The"
-        f" budget for both is {summary['error_budget']:.3%}.",
+        f" combined error budget is {summary['error_budget']:.3%}.",
     ]
 
     errors = sum(sum(method["errors"].values()) for method in summary["methods"].values())
     if too_late := errors - summary["faults"] - summary["refused_calls"]:
-        sentences.append(f"{too_late:,} calls came too late for their offer or job. A lower --speed avoids this.")
+        sentences.append(f"{too_late:,} calls arrived after the offer or job had changed. Try a lower --speed.")
 
     if summary["speed"] != summary["clock_speed"]:
         sentences.append(describe_speeds(summary["clock_speed"], summary["speed"]))
@@ -169,7 +169,7 @@ def _describe_summary(summary: dict[str, Any]) -> list[str]:
     if violations is None:
         sentences.append("The log was not checked. To check it, add --database-url or --data-dir.")
     else:
-        sentences.append(f"The log has {len(violations)} violations.")
+        sentences.append(f"The log has at least {len(violations)} violations.")
     return sentences
 
 

@@ -152,7 +152,7 @@ class ServerProcess:
             raise ServerFailed(f"the server did not stop within {STOP_LIMIT_S:g} s:\n{self.tail()}") from None
 
         if code != 0:
-            raise ServerFailed(f"the server stopped with code {code}:\n{self.tail()}")
+            raise ServerFailed(f"the server exited with code {code}:\n{self.tail()}")
 
     def kill(self) -> None:
         """Kill the server, its child processes and its database (SIGKILL)."""

@@ -29,7 +29,7 @@ def check_currency(trace: Trace, behaviour: Behaviour, currency: str) -> None:
     baseline = get_baseline_currency(trace, behaviour.usual)
     if baseline != currency and (behaviour.clients.demand or behaviour.couriers.supply):
         raise TraceError(
-            f"behaviour {behaviour.name}: the usual fares are in {baseline}, "
+            f"behaviour {behaviour.name}: the baseline fares are in {baseline}, "
             f"but the policy's fares are in {currency}. "
             f"Use a policy in {baseline}, or set [usual] in a behaviour file: see `gig behaviour show reactions`"
         )

@@ -71,7 +71,7 @@ def check_pay_practice(plugin: Plugin, scenario: Scenario) -> None:
     behaviour = scenario.behaviour
 
     if practice is tip_offset and not scenario.policy.jobs.HasField("tip_window"):
-        raise PluginError("tip_offset needs tips, but the policy allows none: set jobs.tip_window")
+        raise PluginError("tip_offset needs tips, but the policy disables tipping: set jobs.tip_window")
     if practice is tip_offset and not (behaviour.clients.tips.share or max(scenario.day.requests.tip_minor) > 0):
         raise PluginError(
             'tip_offset needs tips, but nobody tips: add the "tips" preset, as in --behaviour lively+tips'
@@ -139,7 +139,7 @@ def _load_plugin(kind: str, reference: Reference) -> Plugin:
     functions = {function.__name__: function for function in PRACTICES[kind]}
     function = functions.get(match["name"])
     if function is None:
-        raise PluginError(f'{kind}={reference}: write "module:function", or one of {", ".join(functions)}')
+        raise PluginError(f'{kind}={reference}: expected "module:function" or one of {", ".join(functions)}')
     if match["strength"]:
         function = partial(function, strength=float(match["strength"]))
     return Plugin(kind, match.string, function)

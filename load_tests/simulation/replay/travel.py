@@ -233,7 +233,7 @@ def find_coverage_warnings(trace: Trace, roads: RoadTable) -> Iterator[str]:
     )
 
     if 2 * outside > inside.size:
-        raise TraceError(f"{name}: {text}; give --roads a network that covers the trace")
+        raise TraceError(f"{name}: {text}; set --roads to a network that covers the trace")
     if outside:
         yield f"{text}. Their routes begin or end at the nearest street, so they are too short."
 

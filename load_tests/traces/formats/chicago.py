@@ -116,7 +116,7 @@ Fare. recorded_tip_minor: Tip or Tips. Drivers and their pay are not published."
             try:
                 yield self._build_requests(table, date_order, first_row, tally, rng, duplicates)
             except (*ARROW_ERRORS, TraceError) as error:
-                raise TraceError(f"{path}, rows from {first_row + 1}: {error}") from error
+                raise TraceError(f"{path}, row {first_row + 1} or later: {error}") from error
 
     def _build_requests(
         self,

@@ -185,7 +185,7 @@ and the tables columns and shift_columns."""
             try:
                 yield self._build_requests(table, layout, first_row, tally, duplicates)
             except ARROW_ERRORS as error:
-                raise TraceError(f"{path}, rows from {first_row + 1}: {error}") from error
+                raise TraceError(f"{path}, row {first_row + 1} or later: {error}") from error
 
     def _build_requests(
         self, table: pa.Table, layout: Layout, first_row: int, tally: Tally, duplicates: DuplicateIds

@@ -115,7 +115,7 @@ class TlcFormat(Format):
         """Open the trace, raising TraceError if it is unreadable or invalid."""
         names = _read_column_names(path)
         if names >= PICKUPS_ONLY:
-            raise TraceError(f"{path}: for-hire records of 2015 and 2016 have no drop-offs; use a month from 2017 on")
+            raise TraceError(f"{path}: for-hire records for 2015 and 2016 have no drop-offs; use 2017 or later")
 
         columns = max(self.generations, key=lambda generation: _compute_column_share(generation, names))
         tally = Tally()
@@ -165,7 +165,7 @@ class _Reader:
             try:
                 yield self._build_requests(table, date_order, reversals, first_row, tally, rng)
             except ARROW_ERRORS as error:
-                raise TraceError(f"{path}, rows from {first_row + 1}: {error}") from error
+                raise TraceError(f"{path}, row {first_row + 1} or later: {error}") from error
 
     def _read_time_columns(self, path: Path) -> Iterator[pa.ChunkedArray]:
         for table in _read_tables(

@@ -96,7 +96,7 @@ class Target:
             await connection.execute(f"SELECT pg_advisory_xact_lock({LOCK_KEY})")
             yield connection
         except asyncpg.InsufficientPrivilegeError as error:
-            advice = f"use a user who may create tables in schema {self.schema} and owns any previously loaded ones"
+            advice = f"use a role that can create tables in schema {self.schema} and owns any previously loaded ones"
             raise _load_error(f"--to: {error.args[0]}: {advice}") from None
         except asyncpg.LockNotAvailableError:
             raise _load_error(f"--to: the tables are still in use after {LOCK_LIMIT_S} s: try again later") from None
@@ -139,7 +139,7 @@ async def _connect(url: str) -> asyncpg.Connection:
         return await Connector(url).connect()
     except (ValueError, LookupError, OverflowError):  # these errors quote parts of the URL
         raise _load_error(
-            "--to: the URL is not valid: write postgresql://USER@HOST:PORT/DATABASE, and percent-encode a password"
+            "--to: the URL is not valid: write postgresql://USER@HOST:PORT/DATABASE, and percent-encode the password"
         ) from None
     except asyncpg.PostgresError as error:
         raise _load_error(f"--to: the server rejected the connection: {error}") from None

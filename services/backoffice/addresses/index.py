@@ -255,7 +255,7 @@ class AddressIndex:
             rows = await self._fetch("address_index", self._market_id)
 
         if not rows:
-            text = "the addresses could not be loaded: send positions, and ask the operator to read the server's log"
+            text = "the addresses could not be loaded: send coordinates, and ask the operator to check the server log"
             raise MarketUnavailable("GEOCODER_UNAVAILABLE", text)
         return int(rows[0]["index_id"])
 

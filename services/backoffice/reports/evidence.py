@@ -318,7 +318,7 @@ class Collector:
         if end_us < start_us:
             first = to_local_day(self._log_start_us, zone)
             last = to_local_day(self._log_end_us, zone)
-            raise WrongState("NO_EVENTS", f"the log covers {first} to {last}: choose a period with one of these days")
+            raise WrongState("NO_EVENTS", f"the log covers {first} to {last}: choose a period that overlaps it")
 
         if not self._is_over:
             self._end_day(end_us)

@@ -143,7 +143,7 @@ def _build_order(sheet: Sheet, number: int, columns: Mapping[str, int], names: M
     if number in sheet.hidden_rows:
         return replace(order, error=InvalidField("", "the row is hidden"), is_hidden=True)
     if row.keys() - names.keys():
-        text = "the row has more cells than the header: put quotation marks around a text with a comma"
+        text = "the row has more cells than the header: put quotation marks around values that contain commas"
         return replace(order, error=InvalidField("", text, "TOO_MANY_CELLS"))
 
     for key, cell in cells.items():
@@ -349,7 +349,7 @@ def parse_dropoff(cells: Cells) -> types_pb.Place:
         )
         return types_pb.Place(position=position, label=place.address)
     if "address" not in cells:
-        raise InvalidField("address", "is required: write where the job goes", "NO_ADDRESS")
+        raise InvalidField("address", "is required: enter the destination", "NO_ADDRESS")
     return place
 
 
@@ -488,7 +488,7 @@ def _parse_times(cells: Cells, context: ParseContext, *, is_ride: bool) -> dict[
 
     is_appointment = is_ride and "deliver_before" in times and "pickup_before" not in times
     if day > today and not ("pickup_after" in times or "deliver_after" in times or is_appointment):
-        raise InvalidField("pickup_after", "is required for a later day: write when the job can begin", "NO_START")
+        raise InvalidField("pickup_after", "is required for a future date: enter the earliest start time", "NO_START")
     if now_us - HOUR_US <= times.get("pickup_after", now_us) < now_us:  # the goods have just become ready
         del times["pickup_after"]
 
@@ -500,7 +500,7 @@ def _to_instant(key: str, local: datetime, zone: ZoneInfo) -> int:
         return to_unix_us(local)
 
     if zone.utcoffset(local) != zone.utcoffset(local.replace(fold=1)):
-        text = "is in the hour in which the clocks change: write another time, or one such as 2027-10-31T02:30+01:00"
+        text = "falls within a clock change: use another time, or add an offset, as in 2027-10-31T02:30+01:00"
         raise InvalidField(key, text, "BAD_TIME")
     return to_instants(local, zone)[0]
 
@@ -567,7 +567,7 @@ def _flag_ambiguous_dates(orders: Sequence[OrderRow], zone: ZoneInfo) -> Iterato
     for order, dates in zip(orders, dates_by_order, strict=True):
         unclear_keys = [key for key, text in dates.items() if is_foreign and count_dates({text: 1}).unclear]
         if unclear_keys and order.error is None:
-            error = InvalidField(unclear_keys[0], "is ambiguous: write a date such as 2027-01-05", "BAD_TIME")
+            error = InvalidField(unclear_keys[0], "is ambiguous: use a date such as 2027-01-05", "BAD_TIME")
             yield replace(order, error=error)
         else:
             yield order

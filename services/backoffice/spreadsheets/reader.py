@@ -42,7 +42,7 @@ class OrderReader:
             orders = await self._process.run(_read_with_cpu_limit, content, naming, self._limit_s)
         except BrokenExecutor:
             raise build_unreadable_error(
-                "takes too long to read: copy the orders into a new file, or save it as CSV"
+                "took too long to read: copy the orders into a new file, or save it as CSV"
             ) from None
 
         self._last_read = (content, naming, orders)

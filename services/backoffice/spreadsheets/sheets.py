@@ -75,7 +75,7 @@ def read_sheet(content: bytes, is_header: Callable[[Sequence[str]], bool]) -> Sh
         InvalidField: The file is corrupt, too large or in an unsupported format.
     """
     if content.startswith(_OLD_EXCEL_MAGIC):
-        raise build_unreadable_error("is an XLS file or has a password: save it as XLSX or CSV, without a password")
+        raise build_unreadable_error("is an XLS file or is password-protected: save it as unprotected XLSX or CSV")
 
     if content.startswith(ZIP_MAGIC):
         sheet = _read_workbook(content)
@@ -168,7 +168,7 @@ def _read_cells(row: Iterable[Any]) -> Iterator[tuple[int, Cell]]:
         elif text:
             problem = ""
             if cell.font.strike:
-                problem = "is crossed out: delete it, or remove the line through it"
+                problem = "is crossed out: delete it, or remove the strikethrough"
             number = cell.value if cell.data_type == "n" else None
             yield cell.column, Cell(text, number, problem)
 

@@ -162,7 +162,7 @@ async def check(
         fault_count += tables.fault_count
         first_faults += [*tables.first_faults, REBUILD_TABLES]
     if tables and tables.unprojected_events:
-        warn(f"the last {pluralise(tables.unprojected_events, 'event')} with pay may not be projected yet: check again")
+        warn(f"the last {pluralise(tables.unprojected_events, 'event')} with pay may not be projected yet: try again")
 
     if as_json:
         summary = {

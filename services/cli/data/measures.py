@@ -122,7 +122,7 @@ def _parse_day_or_time(option: str, text: str | None, time_of_day: time) -> date
     try:
         return datetime.fromisoformat(text)
     except ValueError:
-        fail(f"{option}: {text!r} is not a day such as 2026-01-05, or a time such as 2026-01-05T18:00", USAGE)
+        fail(f"{option}: {text!r} is not a date such as 2026-01-05, or a time such as 2026-01-05T18:00", USAGE)
 
 
 def _format_window(window: Window, zone: tzinfo) -> str:

@@ -138,7 +138,7 @@ class ProofCheck:
             self._faults.append(f"{proof.path}: event {self._tree.size} is missing the pay lines of {worker_id}")
         elif worker_id not in self._erased_ids:
             self._erased_ids.add(worker_id)
-            warn(f"the log has the lines of {worker_id} under a pseudonym. Not proved: that they asked for an erasure")
+            warn(f"{worker_id}'s pay lines are logged under a pseudonym; this does not prove they requested erasure")
 
     def _explain_mismatch(self, proof: Proof) -> str:
         """Return the likely reason why a checkpoint's root hash does not match the log's."""
@@ -272,7 +272,7 @@ def _report_conflict(file: Path, response: log_pb.GetCheckpointResponse, key: st
     for rewind in response.rewinds:
         cause = "a backup was restored" if rewind.restored else "its database lost events"
         time = format_moment(timestamp_us(rewind.time), UTC)
-        warn(f"the server claims that the log went back to event {rewind.last_sequence} on {time}, as {cause}")
+        warn(f"the server claims that the log was rolled back to event {rewind.last_sequence} on {time}, as {cause}")
 
     fail(f"the log's history has changed: {error}. Keep {file} and {conflict} as evidence", FAILED)
 

@@ -150,7 +150,7 @@ def _parse_day(option: str, text: str | None) -> date | None:
     try:
         return None if text is None else date.fromisoformat(text)
     except ValueError:
-        fail(f"{option}: {text!r} is not a day such as 2027-01-31", USAGE)
+        fail(f"{option}: {text!r} is not a date such as 2027-01-31", USAGE)
 
 
 async def _compute_report(request: Request, source: Path | None, settings: Settings, proofs: ProofCheck) -> Report:

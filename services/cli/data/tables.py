@@ -111,7 +111,7 @@ def _parse_target(url: str, schema: str) -> Target:
     if not url.startswith(("postgresql://", "postgres://")):
         fail("--to: must start with postgresql://", USAGE)
     if not re.fullmatch("(?!pg_)[a-z][a-z0-9_]{0,62}", schema):
-        fail("--schema: use up to 63 lower-case letters, digits and _, beginning with a letter and not with pg_", USAGE)
+        fail("--schema: use up to 63 lower-case letters, digits and _, starting with a letter but not with pg_", USAGE)
     return Target(url, schema)
 
 

@@ -203,7 +203,7 @@ def _read_trips(log: Path) -> tuple[Trips, policy_pb.Policy]:
 
     policy = queries.policy(market)
     if policy.travel.HasField("planar"):
-        fail(f"{log}: its policy uses planar travel; give a log with latitudes and longitudes", FAILED)
+        fail(f"{log}: its policy uses planar travel; use a log with latitudes and longitudes", FAILED)
 
     plausible = remove_implausible(trips)
     if len(plausible) < len(trips):

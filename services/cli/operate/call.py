@@ -66,7 +66,7 @@ def call(
         return
 
     if method.descriptor.client_streaming:
-        fail(f"{name} needs a stream of requests: call WatchOffers, GoOnline and the other methods instead", USAGE)
+        fail(f"{name} requires a request stream: call WatchOffers, GoOnline and the other methods instead", USAGE)
     request = _parse_request(method, sys.stdin.read() if content == "-" else content)
     changes = "request_id" in method.descriptor.input_type.fields_by_name
     with server.client(role, changes=changes, names_options=False) as client:
@@ -96,7 +96,7 @@ def _parse_request(method: Method, text: str) -> Message:
     try:
         content = json.loads(text)
     except (ValueError, RecursionError) as error:
-        fail(f"the request is not JSON ({error}): wrap it in single quotes and double-quote its keys", USAGE)
+        fail(f"the request is not valid JSON ({error}): wrap it in single quotes and double-quote its keys", USAGE)
     if not isinstance(content, dict):
         fail('the request must be a JSON object, such as {"page_size": 10}', USAGE)
 

@@ -48,7 +48,7 @@ def parse_place(text: str, option: str) -> types_pb.Place:
     try:
         latitude, longitude = map(float, text.split(","))
     except ValueError:
-        fail(f"{option}: {text!r} is not a position: use latitude,longitude in degrees, such as 40.75,-73.98", USAGE)
+        fail(f"{option}: invalid position {text!r}: use latitude,longitude in degrees, such as 40.75,-73.98", USAGE)
     return types_pb.Place(position=types_pb.Position(latitude=latitude, longitude=longitude))
 
 

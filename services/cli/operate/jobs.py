@@ -250,7 +250,7 @@ def _print_cancellations(response: operations_pb.InterveneResponse, *, preview: 
 
     if response.left_out:
         count = pluralise(response.left_out, "more item")
-        warn(f"{count} left: run the command again, without the items that are done")
+        warn(f"{count} left: run the command again without the completed items")
 
 
 @job_app.command()

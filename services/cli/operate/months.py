@@ -37,7 +37,7 @@ MAX_PERIODS = 500
 
 def _validate_month(month: str) -> str:
     if not re.fullmatch(r"(2\d{3}-(0[1-9]|1[0-2]))?", month, re.ASCII):
-        fail(f"MONTH: {month!r} is not a month: write it as 2027-01", USAGE)
+        fail(f"MONTH: {month!r} is not a valid month: use the format 2027-01", USAGE)
     return month
 
 
@@ -52,7 +52,7 @@ def _parse_amount(amount: str, currency: str) -> int:
         if units == int(units):
             return int(units)
 
-    fail(f"--amount: {amount!r} is not an amount in {currency}", USAGE)
+    fail(f"--amount: {amount!r} is not a valid amount in {currency}", USAGE)
 
 
 Month = Annotated[

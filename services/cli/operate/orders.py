@@ -88,7 +88,7 @@ def place(
         if not pickup:
             spec.pickup.CopyFrom(operator.profile(client).place)
             if not spec.pickup.HasField("position"):
-                fail(f"--pickup is required, because the client {client!r} has no usual pickup", USAGE)
+                fail(f"--pickup is required, because the client {client!r} has no default pickup", USAGE)
 
         try:
             if preview:

@@ -170,7 +170,7 @@ async def restore(folder: Source, settings: Settings, until: Until = None, as_js
             undo.pop_all()
 
     if settings.backups:
-        warn(f"this market backs up into {settings.backups}: if it is only a trial, remove backups from gig.toml")
+        warn(f"this market backs up to {settings.backups}: if this is a test restore, remove backups from gig.toml")
     paths: dict[str, Path] = {name: restoring.locate_file(saved, settings) for name, saved in manifest.paths.items()}
     _report(last, market_id, _build_serve_command(settings, manifest.logs, paths), verifier, damaged, as_json=as_json)
 

@@ -129,7 +129,7 @@ def init(
     https://extract.bbbike.org.
     """
     if hourly_wage is not None and paid_by == "job":
-        fail("--hourly-wage is only for --paid-by hour", USAGE)
+        fail("--hourly-wage only applies to --paid-by hour", USAGE)
     if not paid_by:
         # Without --hourly-wage, this stays None, so that the user is prompted.
         paid_by = "hour" if hourly_wage else hourly_wage
@@ -193,7 +193,7 @@ def _provide_postgres(folder: Path) -> None:
     """Install PostgreSQL if it is missing, and warn about anything else that would prevent it from starting."""
     if closed_folder := SystemUser.choose().find_closed_folder(folder.resolve()):
         warn(
-            f"PostgreSQL does not run as root, and its user cannot enter {closed_folder}. Before you start the "
+            f"PostgreSQL does not run as root, and its user cannot access {closed_folder}. Before you start the "
             f"server, move the folder to a place such as /srv, or run: chmod o+x {shlex.quote(str(closed_folder))}"
         )
 
@@ -297,7 +297,7 @@ def _ask_choices(interview: Interview, folder: Path) -> Choices:
     if typical_pay > typical_net_price and not is_free:
         warn(
             f"for a job of {TYPICAL_KM} km, a courier gets {_format_decimal(typical_pay, digits)} {currency}, "
-            f"but a client pays only {_format_decimal(typical_net_price, digits)} without tax. "
+            f"but a client pays only {_format_decimal(typical_net_price, digits)} before tax. "
             "If that is a mistake, run the command again with --force"
         )
 

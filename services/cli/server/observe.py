@@ -97,7 +97,7 @@ def _find_server(settings: Settings) -> prometheus.ScrapeTarget:
 
     is_protected = settings.tls_certificate or "metrics" in settings.token_required
     if is_protected and not settings.own_metrics_address:
-        fail("metrics_address: set it here and for the server, whose HTTP port needs TLS or a token", USAGE)
+        fail("metrics_address: set it both here and on the server, as the HTTP port requires TLS or a token", USAGE)
 
     scheme = "https" if settings.tls_certificate else "http"
     page = settings.public_url or f"{scheme}://{settings.http_address}"

@@ -44,7 +44,7 @@ async def send_command(connection: Client, worker_id: str, name: str, **argument
     except nats.errors.TimeoutError:
         text = (
             f"worker {worker_id!r} has not responded for {COMMAND_TIMEOUT_S:.0f} s; "
-            f"commands need the NATS user operator"
+            f"commands must be sent as the NATS user 'operator'"
         )
         raise MarketUnavailable("WORKER_SILENT", text) from None
 

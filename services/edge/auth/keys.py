@@ -140,7 +140,7 @@ def parse_key_set(content: Any, source: str) -> Mapping[str, VerifyingKey]:
     """
     jwks = content.get("keys") if isinstance(content, dict) else None
     if not isinstance(jwks, list) or not all(isinstance(jwk, dict) for jwk in jwks):
-        raise KeysError(f"{source} is not a JSON Web Key Set: it needs a list of keys")
+        raise KeysError(f"{source} is not a JSON Web Key Set: it must contain a list of keys")
 
     keys = {}
     for jwk in jwks:

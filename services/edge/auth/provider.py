@@ -58,7 +58,7 @@ class Discovery(BaseModel, frozen=True):
     @classmethod
     def _is_protected(cls, url: str | None) -> str | None:
         if url and not is_protected_url(url):
-            raise ValueError("must begin with https://")
+            raise ValueError("must start with https://")
         return url
 
 

@@ -217,7 +217,7 @@ def _parse_caller(token: str, claims: dict[str, Any], role_claims: tuple[str, ..
             break
     else:
         path = role_claims[0]
-        raise _invalid_token(f"its claim {path!r} must have one of these roles: {', '.join(Role)}", role_claim=path)
+        raise _invalid_token(f"its claim {path!r} must contain one of these roles: {', '.join(Role)}", role_claim=path)
 
     return Caller(
         role=roles[0],

@@ -241,7 +241,7 @@ def _compute_max_body_bytes(request: Descriptor) -> int:
 
 
 def _needs_grpc(path: str) -> errors.FailedCall:
-    text = f"{path} streams in both directions: call it over gRPC, or use the other methods of its service"
+    text = f"{path} is a bidirectional streaming method: call it over gRPC, or use the other methods of its service"
     return errors.FailedCall(errors.with_reason(grpc.StatusCode.UNIMPLEMENTED, "NEEDS_GRPC", text))
 
 

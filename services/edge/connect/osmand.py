@@ -100,7 +100,7 @@ def read(query: dict[str, str], _kind: type[Message], body: bytes) -> courier_pb
         )
         batch.accuracies_metres.append(_parse_accuracy(accuracy, values.get("valid")))
     except (LookupError, TypeError, ValueError, OverflowError, RecursionError):
-        raise InvalidField("location", "needs lat, lon and timestamp, or in JSON coords and timestamp") from None
+        raise InvalidField("location", "requires lat, lon and timestamp (in JSON: coords and timestamp)") from None
 
     return courier_pb.ReportLocationsRequest(courier_id=ME, locations=batch)
 

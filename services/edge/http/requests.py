@@ -63,7 +63,7 @@ async def read_body(request: web.Request, max_bytes: int, encodings: tuple[str, 
                 if len(body) > max_bytes:
                     raise _too_large_error(max_bytes)
     except web.RequestPayloadError:
-        raise _incomplete_error("the body is not complete") from None
+        raise _incomplete_error("the request body is incomplete") from None
 
     return decompress_gzip(bytes(body), max_bytes) if encoding == GZIP else bytes(body)
 
@@ -105,7 +105,7 @@ def _timeout_error() -> HttpRefusal:
 
 
 def _too_large_error(max_bytes: int) -> HttpRefusal:
-    text = f"the body must have at most {max_bytes} bytes"
+    text = f"the body must not exceed {max_bytes} bytes"
     return HttpRefusal(413, grpc.StatusCode.RESOURCE_EXHAUSTED, "BODY_TOO_LARGE", text)
 
 

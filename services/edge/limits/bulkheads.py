@@ -134,7 +134,7 @@ class Bulkhead:
         principal = caller.principal
         if self._callers[principal] >= self._width.per_caller:
             count = self._width.per_caller
-            raise self._refuse("bulkhead_per_caller", f"you have {count} such calls in progress: wait for them")
+            raise self._refuse("bulkhead_per_caller", f"you have {count} such calls in progress: let them finish")
         if self._waiting >= self._width.waiting:
             raise self._refuse("bulkhead", f"too many calls of this kind ({self._name}) are queued: try again later")
 

@@ -227,7 +227,7 @@ class Limits:
 
         retry_s = take_tokens(self._calls, caller.principal, self._cap_cost(cost))
         if retry_s:
-            text = f"more than {self.quotas.calls_per_second} calls per second: wait before the next one"
+            text = f"more than {self.quotas.calls_per_second} calls per second: wait before retrying"
             raise self._refuse("calls", "TOO_MANY_CALLS", text, retry_s)
 
     def charge_message(self, caller: Caller, cost: int) -> float:

@@ -140,7 +140,7 @@ class TileFile:
 
     def _read_metadata(self) -> dict[str, Any]:
         if self._header["internal_compression"] is not Compression.GZIP:
-            raise ValueError("only gzip is supported, which all common tools write")
+            raise ValueError("only gzip compression is supported (all common tools use it)")
 
         data = self._read(self._header["metadata_offset"], self._header["metadata_length"])
         metadata = json.loads(gzip.decompress(data))
@@ -221,7 +221,7 @@ class BaseMaps:
         tiles = self.get_tiles(market_id)
         params = request.match_info
         if tiles is None or params["version"] != tiles.version:
-            raise web.HTTPNotFound(text="the map has changed: load the page again\n")
+            raise web.HTTPNotFound(text="the map has changed: reload the page\n")
 
         content = await asyncio.to_thread(tiles.read_tile, int(params["zoom"]), int(params["x"]), int(params["y"]))
         headers = {"Cache-Control": CACHE_FOR_A_YEAR, "Vary": "Accept-Encoding"}

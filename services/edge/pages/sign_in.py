@@ -122,7 +122,7 @@ async def identify(request: web.Request) -> None:
 
 def _get_devices(request: web.Request) -> Devices:
     devices = request.app[ADMISSION].devices
-    assert devices is not None, "an edge with pages has them"
+    assert devices is not None, "an edge that serves pages must have a device registry"
     return devices
 
 
@@ -246,7 +246,7 @@ async def _read_token(request: web.Request, look_up: Callable[[str], str | None]
 
     token = look_up(text) if len(text) == CODE_LENGTH else text
     if token is None:
-        raise Unauthenticated("CODE_INVALID", "this link has expired or was used before; sign in with a token")
+        raise Unauthenticated("CODE_INVALID", "this link has expired or was already used; sign in with a token")
     return token
 
 
@@ -308,7 +308,7 @@ async def issue_token(request: web.Request) -> web.Response:
     text = body.decode("utf-8", "replace").strip().rpartition("#code=")[2]
     if not text.startswith(PREFIXES):
         raise Unauthenticated(
-            "TOKEN_INVALID", "the body must be the link or code of an invitation, or a token from one"
+            "TOKEN_INVALID", "the body must be an invitation link or code, or a token issued for an invitation"
         )
 
     token, caller = await _get_devices(request).renew(text)

@@ -354,7 +354,7 @@ export function correctedCash({ jobs: [job] }) {
       ),
     ],
     values: () => ({ correction: { stop: Number(which.value), cashMinorUnits: minorUnitsOf(cash.value) } }),
-    refusals: { NOTHING_TO_CORRECT: gettext("The books have this amount already.") },
+    refusals: { NOTHING_TO_CORRECT: gettext("This amount is already recorded.") },
   };
 }
 
@@ -378,7 +378,7 @@ export function correctedFare({ jobs: [job] }) {
       ),
     ],
     values: () => ({ correction: { fareMinorUnits: minorUnitsOf(fare.value) } }),
-    refusals: { NOTHING_TO_CORRECT: gettext("The books have this amount already.") },
+    refusals: { NOTHING_TO_CORRECT: gettext("This amount is already recorded.") },
   };
 }
 

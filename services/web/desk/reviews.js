@@ -80,7 +80,7 @@ async function load() {
   try {
     ({ reviews: waiting = [] } = await ask("OversightService/ListReviews", { pageSize: SHOWN }));
     await loadNumbers(waiting.map(({ jobId }) => jobId));
-    $("reviews-text").textContent = waiting.length ? "" : gettext("No review waits for an answer.");
+    $("reviews-text").textContent = waiting.length ? "" : gettext("No reviews are awaiting a decision.");
     drawQueue();
   } catch (problem) {
     checksum = -1;
@@ -138,7 +138,7 @@ export async function showReview(target) {
   title.focus({ preventScroll: true });
   box.scrollIntoView({ block: "nearest" });
   if (!review) {
-    box.append(el("p", {}, gettext("This review is already decided, or does not exist.")));
+    box.append(el("p", {}, gettext("This review has already been decided or does not exist.")));
     return;
   }
   const problemLine = errorLine();
@@ -223,7 +223,7 @@ function decisionForm(review) {
           { role: "status" },
           decided.decideTime
             ? gettext("Decided. {name} can read your answer.", { name: nameOf(decided.subjectId) })
-            : gettext("Your opinion is stored. Another reviewer must decide too."),
+            : gettext("Your decision was saved. A second reviewer must also decide."),
         ),
       );
       await load();

@@ -62,7 +62,7 @@ class Supervision:
     def fail(self, failure: BaseException) -> None:
         """Report a fatal error. Only the first one is recorded."""
         if not self.lost.done():
-            log.error("the market cannot be served here any longer: %s", describe_failure(failure))
+            log.error("this process can no longer serve the market: %s", describe_failure(failure))
             self.lost.set_exception(failure)
 
 

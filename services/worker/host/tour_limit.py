@@ -40,5 +40,5 @@ class TourLimit:
         # Connect carries progress reports, so it has its own bucket. Keys are hashed so that no ID survives an erasure.
         key = str(hash((courier_id, call.method == "CourierService/Connect")))
         if retry_s := take_tokens(self._buckets, key, cost):
-            text = f"too many calls for a courier with {jobs} jobs: wait before the next one"
+            text = f"too many calls for a courier with {jobs} jobs: wait before retrying"
             raise Exhausted("TOO_MANY_CALLS", text, retry_s)

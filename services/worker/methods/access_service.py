@@ -104,7 +104,7 @@ class AccessService:
             key = self._derive_secret(prefix, record.device.device_id)
             if device_tokens.hash_token(key) == record.token.token_hash:  # otherwise another process generated it
                 return access_pb.CreateKeyResponse(device=record.device, key=key)
-        raise WrongState("KEY_NOT_KEPT", "the key of this request_id cannot be shown again: send a new request_id")
+        raise WrongState("KEY_NOT_KEPT", "the key for this request_id cannot be shown again: send a new request_id")
 
     async def list_devices(self, call: Call[access_pb.ListDevicesRequest]) -> access_pb.ListDevicesResponse:
         person_devices = await self._runtime.read(

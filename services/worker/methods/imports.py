@@ -495,9 +495,9 @@ def _show_price(row: job_service_pb.ImportedRow, change: job_pb.JobChange) -> No
     """Add a change's price to its row. Raise WrongState if the change is impossible, or causes a delay or a fee."""
     reasons = [*change.obstacles, *change.delays]
     if change.cancellation_fee_minor_units:
-        reasons.append("it ends a reservation late, which costs a fee")
+        reasons.append("it ends a reservation late, which incurs a fee")
     if reasons:
-        text = f"a file cannot make this change: {'; '.join(reasons)}. Edit job {row.number} instead"
+        text = f"this change cannot be made by import: {'; '.join(reasons)}. Edit job {row.number} instead"
         raise WrongState("CHANGE_IMPOSSIBLE", text, job_id=row.job_id)
 
     row.fare.CopyFrom(change.after.fare.total)

@@ -110,7 +110,7 @@ async def intervene_in_each(
     """
     request = call.request
     if not Market.has_rule(request.kind):
-        raise InvalidField("kind", "has a method of its own in OperationsService: call that method")
+        raise InvalidField("kind", "has a dedicated method in OperationsService: call that method")
 
     items, refusals = await runtime.read(
         lambda market: (select_items(market, request), _refuse_jobs_without_courier(market, request))
@@ -170,7 +170,7 @@ def select_items(market: Market, request: operations_pb.InterveneRequest) -> lis
 
     if request.as_tour:
         if request.kind != transparency_pb.INTERVENTION_KIND_ASSIGN_JOB or not request.job_ids:
-            raise InvalidField("as_tour", "is only for INTERVENTION_KIND_ASSIGN_JOB with job_ids")
+            raise InvalidField("as_tour", "only applies to INTERVENTION_KIND_ASSIGN_JOB with job_ids")
         return request.job_ids[:1]  # a single command handles the whole tour
 
     if is_set["courier_ids"]:

@@ -53,7 +53,7 @@ class Reports:
                     draft_in_process, self._dsn, self._runtime.market_id, request, *variant
                 )
             except BrokenExecutor as error:
-                raise MarketUnavailable("REPORT_FAILED", "the document could not be computed: try again") from error
+                raise MarketUnavailable("REPORT_FAILED", "the report could not be generated: try again") from error
         return transparency_pb.GetReportResponse.FromString(cache[variant])
 
 

@@ -220,7 +220,7 @@ def parse_period(
     """Return the period's start and end in microseconds, with None for an open end. Raises InvalidField if invalid."""
     if request.HasField("period"):
         if request.HasField("start_time") or request.HasField("end_time"):
-            raise InvalidField("period", "give either a period, or start_time and end_time")
+            raise InvalidField("period", "specify either a period, or start_time and end_time")
         return _parse_calendar_period(request.period, market_zone)
     return parse_bounds(request)
 
@@ -245,7 +245,7 @@ def _parse_calendar_period(period: pay_pb.CalendarPeriod, market_zone: tzinfo) -
     try:
         day = date.fromisoformat(period.date)
     except ValueError as error:
-        raise InvalidField("period.date", "is not a calendar date") from error
+        raise InvalidField("period.date", "is not a valid date") from error
 
     zone = parse_time_zone("period.time_zone", period.time_zone) if period.time_zone else market_zone
     if not 1971 <= day.year <= 9998:

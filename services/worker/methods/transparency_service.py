@@ -152,11 +152,11 @@ class TransparencyService:
         )
         command = Command(contest, request_key=request_key)
         if not request.statement.strip():
-            raise InvalidField("statement", "say what is wrong with the decision")
+            raise InvalidField("statement", "must explain what is wrong with the decision")
 
         review_id = await self._runtime.submit(command, lambda market: market.find_subject(request_key) or "")
         review = await lookups.get_review(await self._runtime.wait_for_projections(), market_id, review_id)
-        assert review is not None, "the command has opened it"
+        assert review is not None, "the command must have opened the review"
         return transparency_pb.ContestDecisionResponse(review_id=review_id, answer_by_time=review.answer_by_time)
 
     async def export_my_data(

@@ -93,7 +93,7 @@ class ZoneReader:
         except ZoneError as error:
             raise ZonesInvalid(error.sentences) from error
         except TimeoutError as error:
-            advice = f"the document takes longer than {self._limit_s:g} s to read: draw the zones with fewer points"
+            advice = f"the document took longer than {self._limit_s:g} s to read: draw the zones with fewer points"
             raise ZonesInvalid([advice]) from error
         except BrokenExecutor as error:
             raise MarketUnavailable("ZONES_UNREAD", "the zones could not be read: try again") from error

@@ -248,4 +248,4 @@ async def _roll_back(connection: Connection, transaction: asyncpg.transaction.Tr
         try:
             await transaction.rollback()
         except DATABASE_ERRORS as error:
-            log.warning("the transaction of an erasure could not be rolled back: %s", redact_error(error))
+            log.warning("an erasure transaction could not be rolled back: %s", redact_error(error))

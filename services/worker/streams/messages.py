@@ -120,7 +120,7 @@ def _job_released(body: events_pb.JobReleased) -> CourierMessage:
         return None
 
     text = (
-        f"Job {body.job_id} returns to the queue: the load in your vehicle leaves no room for it. "
+        f"Job {body.job_id} has been returned to the queue: the load in your vehicle leaves no room for it. "
         f"{sentences.NO_CONSEQUENCE}"
     )
     return body.courier_id, Message(notice=courier_pb.Notice(text=text, job_id=body.job_id))
@@ -154,7 +154,7 @@ def _rating_revised(body: events_pb.RatingRevised) -> CourierMessage:
 
 def _progress_flagged(body: events_pb.ProgressFlagged) -> CourierMessage:
     explanation = f"{describe_flag(body.flag)} {describe_consequence(body.flag)}"
-    text = f"{explanation} To add what you have to say, call ContestDecision."
+    text = f"{explanation} To add your own statement, call ContestDecision."
     return body.flag.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
 
 

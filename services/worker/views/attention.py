@@ -228,7 +228,7 @@ def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.Atten
     for courier in queries.hourly_couriers(market):
         last_shift = courier.timekeeping.last_shift
         if since_us := queries.quiet_since_us(market, courier.courier_id, runtime.clock.now()):
-            advice = "{courier} is in a shift, but has shown no sign of work for hours. Call them, or end the shift."
+            advice = "{courier} is on shift but has shown no sign of work for hours. Call them, or end the shift."
         elif last_shift.needs_check:
             since_us = timestamp_us(last_shift.end_time)
             advice = "The last shift of {courier} may be wrong. Open the timesheet, and correct or confirm it."
@@ -324,11 +324,11 @@ def _build_jobs_item(
 
 def _find_reports(market: Market) -> Iterator[oversight_pb.AttentionItem]:
     for late in queries.late_reports(market):
-        advice = "This report came after the job or its stop had left the courier: accept it or refuse it."
+        advice = "This report arrived after the job or stop was taken from the courier: accept or reject it."
         yield _build_reports_item(market, oversight_pb.ATTENTION_KIND_LATE_REPORT, late.job_id, late.waiting, advice)
 
     for cash in queries.cash_differences(market):
-        advice = "The books have the amount that the courier reported."
+        advice = "The ledger shows the amount that the courier reported."
         yield _build_reports_item(
             market, oversight_pb.ATTENTION_KIND_CASH_DIFFERENCE, cash.job_id, [cash.report], advice
         )

@@ -324,9 +324,9 @@ def find_backup_problems(sources: OverviewSources) -> Iterator[oversight_pb.Atte
 
     age_us = round((time() - status.newest_s) * SECOND) if status.newest_s else 0
     if status.failure:
-        problem = f"The last backup has failed: {status.failure}. The server tries again every 5 min."
+        problem = f"The last backup failed: {status.failure}. The server retries every 5 min."
     elif age_us > MAX_BACKUP_AGE_S * SECOND:
-        problem = "The next backup has not ended yet. If this lasts, check the disk of the backups."
+        problem = "The next backup has not finished yet. If this persists, check the backup disk."
     else:
         return
 

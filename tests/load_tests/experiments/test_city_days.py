@@ -47,7 +47,7 @@ def test_the_fleet_is_compared_with_published_figures(tmp_path: Path) -> None:
         ("replay --time-zone UTC", "needs --daily"),
         ("replay --daily --window 2025-01-01..", "leave out --window"),
         ("calibrate --published speed=3", "the name must be one of trips"),
-        ("calibrate --published hours=many", "give a number above 0"),
+        ("calibrate --published hours=many", "expected a positive number"),
     ],
 )
 def test_a_wrong_option_is_named(tmp_path: Path, words: str, message: str) -> None:

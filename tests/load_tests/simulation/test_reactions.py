@@ -130,7 +130,7 @@ def test_clients_compare_with_the_recorded_fare_or_with_the_tariff_of_the_behavi
 
 def test_usual_fares_in_another_currency_are_refused_with_advice() -> None:
     euros = settings.parse('name = "x"\n[clients.demand]\n[usual]\ncurrency = "EUR"\nfare = {}\npay = {}', "")
-    with pytest.raises(TraceError, match=r"usual fares are in EUR.*set \[usual\]"):
+    with pytest.raises(TraceError, match=r"baseline fares are in EUR.*set \[usual\]"):
         replayed({}, euros)
 
 

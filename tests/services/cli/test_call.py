@@ -68,7 +68,7 @@ def test_a_description_has_the_comments_of_inner_fields_and_of_choices() -> None
         (["JobService/GetJob", '{"jobid": "1"}'], "jobid: is not a field of GetJobRequest; did you mean job_id?"),
         (["OperationsService/Intervene", '{"selection": {"zoen": "a"}}'], "selection.zoen: is not a field"),
         (["OperationsService/Intervene", '{"preview": "yes"}'], "preview: must be true or false"),
-        (["JobService/GetJob", "{job_id: 1}"], "the request is not JSON"),
+        (["JobService/GetJob", "{job_id: 1}"], "the request is not valid JSON"),
         (["JobService/GetJob", "[]"], "must be a JSON object"),
         (["JobService/ImportJobs", '{"content": "a"}'], "content"),
         (["CourierService/Connect"], "call WatchOffers"),

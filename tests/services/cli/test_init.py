@@ -171,7 +171,7 @@ def test_it_warns_of_pay_above_the_price_without_tax(tmp_path: Path, option: str
     assert "a courier gets" not in gig("init", tmp_path / "even", *OPTIONS, option, most).stderr
     done = gig("init", tmp_path / "loss", *OPTIONS, option, more)
     assert done.exit_code == 0
-    assert "for a job of 3 km, a courier gets 9.21 EUR, but a client pays only 9.19 without tax" in done.stderr
+    assert "for a job of 3 km, a courier gets 9.21 EUR, but a client pays only 9.19 before tax" in done.stderr
 
 
 def test_it_replaces_files_only_if_asked_to(tmp_path: Path, request: pytest.FixtureRequest) -> None:

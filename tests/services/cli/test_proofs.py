@@ -132,7 +132,7 @@ def test_a_receipt_allows_an_erasure_but_no_other_new_name(name: str, code: int)
 
 def test_an_erasure_is_pointed_out_and_cannot_give_a_name_to_somebody_else() -> None:
     events = [*map(copy_message, day())]
-    for old, new, code, message in (("bo", f"erased-{0:016}", 0, "asked for an erasure"), ("ann", "bo", 1, "missing")):
+    for old, new, code, message in (("bo", f"erased-{0:016}", 0, "requested erasure"), ("ann", "bo", 1, "missing")):
         write_log(Path("new.log"), [redact_record(event, Erased(old, new, frozenset())) for event in events])
         done = gig("log", "check", "new.log", "--proof", "receipt.json")
         assert (done.exit_code, done.stderr.count(message)) == (code, 1)

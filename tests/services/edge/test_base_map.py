@@ -50,7 +50,7 @@ async def test_browsers_get_each_tile_once(client: TestClient[web.Request, web.A
     async with client.get(described["tiles"].format(z=LAST_ZOOM, x=0, y=0)) as answer:
         assert (answer.status, await answer.read()) == (204, b"")
     async with client.get(address.replace("/live/tiles/", "/live/tiles/0")) as answer:
-        assert (answer.status, await answer.text()) == (404, "the map has changed: load the page again\n")
+        assert (answer.status, await answer.text()) == (404, "the map has changed: reload the page\n")
 
 
 async def test_a_client_without_gzip_gets_a_plain_tile(client: TestClient[web.Request, web.Application]) -> None:

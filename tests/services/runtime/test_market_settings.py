@@ -98,7 +98,7 @@ def test_a_selected_market_must_be_in_the_file(tmp_path) -> None:
 def test_a_command_on_a_stored_log_needs_one_market(options, tmp_path) -> None:
     refused = CliRunner().invoke(app(), ["log", "check", "--data-dir", str(tmp_path), *options], env={"COLUMNS": "200"})
     assert refused.exit_code == 2
-    assert "this command works with one market, not with paris, lyon: set --market" in refused.stderr
+    assert "this command takes a single market, but got paris, lyon: set --market" in refused.stderr
 
 
 def test_the_command_config_shows_all_markets() -> None:

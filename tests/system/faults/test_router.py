@@ -76,7 +76,7 @@ async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgre
         assert (by_car.trip_source, by_car.trip_distance_metres) == (ROUTER, pytest.approx(10 * BLOCK_M, abs=20))
         (leg,) = await ann.route(by_car)
         assert max(at.latitude for at in leg.positions) == pytest.approx(CITY.place(4, 2)[0])
-        with pytest.raises(CallError, match="belongs to another person"):
+        with pytest.raises(CallError, match="belongs to another user"):
             await eve.route(by_car)
         with pytest.raises(CallError, match=r"dropoff\.position.* from a street"):
             await ann.quote(spec(WEST, MILAN))

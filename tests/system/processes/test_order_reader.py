@@ -22,5 +22,5 @@ async def test_a_small_workbook_that_takes_minutes_is_refused() -> None:
     ):
         for name in usual.namelist():
             hostile.writestr(name, usual.read(name).replace(b"</cellXfs>", styles))
-    with closing(OrderReader(limit_s=0.1)) as reader, pytest.raises(InvalidField, match="takes too long to read"):
+    with closing(OrderReader(limit_s=0.1)) as reader, pytest.raises(InvalidField, match="took too long to read"):
         await reader.read(file.getvalue())

@@ -103,6 +103,6 @@ def test_a_failed_installation_names_the_cause_and_leaves_nothing(place: Path, c
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root runs PostgreSQL as another user")
 def test_root_installs_only_where_the_user_of_postgresql_can_enter(place: Path, channel: str) -> None:
     place.chmod(0o700)
-    with pytest.raises(EmbeddedPostgresError, match=f"the other user cannot enter {place}. Run chmod o.x {place}"):
+    with pytest.raises(EmbeddedPostgresError, match=f"its system user cannot access {place}. Run chmod o.x {place}"):
         install_postgres(18, channel)
     assert list(place.iterdir()) == []

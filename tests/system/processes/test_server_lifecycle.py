@@ -219,7 +219,7 @@ async def test_after_sigterm_and_a_restart_every_job_is_there() -> None:
         await server.start()
         (ready,) = output_lines(server, "Ready")
         addresses = f"http://127.0.0.1:{server.http_port} (gRPC {server.target})"
-        assert ready.endswith(f"Ready: {addresses}, market main; Ctrl-C stops it")
+        assert ready.endswith(f"Ready: {addresses}, market main; press Ctrl-C to stop")
 
         async with signed_channel(server.target, server.wallet) as channel:
             stub = job_rpc.JobServiceStub(channel)

@@ -14,7 +14,7 @@ from tests.support.zones import collection, grid
 async def test_a_document_that_takes_too_long_is_refused() -> None:
     reader = ZoneReader(limit_s=0.001)
     try:
-        with pytest.raises(ZonesInvalid, match=r"the document takes longer than 0\.001 s to read: draw the zones with"):
+        with pytest.raises(ZonesInvalid, match=r"the document took longer than 0\.001 s to read: draw the zones with"):
             await reader.read(collection(*grid(500)))
     finally:
         reader.close()

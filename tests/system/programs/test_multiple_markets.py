@@ -152,4 +152,4 @@ async def test_the_server_stops_with_all_logs_intact_and_starts_again(several: S
         await several.stop()
         await several.start()
     assert "stopped; the logs of 2 markets have" in caplog.text
-    assert "2 markets: paris, lyon; Ctrl-C stops it" in caplog.text
+    assert "2 markets: paris, lyon; press Ctrl-C to stop" in caplog.text

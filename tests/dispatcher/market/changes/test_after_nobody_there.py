@@ -312,7 +312,7 @@ def test_the_attempt_at_the_dropoff_stays_last_and_no_other_attempt_is_skipped(b
     assert [one.first_attempt_id for one in open_stops(job)] == [1, DROPOFF_ID]
     assert [due.amount.minor_units for due in list_cash_due(job)] == [CASH + job.fare.total.minor_units]
     delivery.step("ARRIVED", stop=1)
-    with pytest.raises(WrongState, match="is at a second attempt"):
+    with pytest.raises(WrongState, match="a second attempt is in progress"):
         delivery.step("RETURN")
     delivery.by = "phone"
     with pytest.raises(WrongState, match="is a second attempt"):

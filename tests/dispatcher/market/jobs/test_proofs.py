@@ -56,7 +56,7 @@ def test_a_job_is_completed_only_with_the_kind_of_proof_that_it_requires(require
 def test_a_code_can_be_the_proof() -> None:
     harness = aboard(job_pb.PROOF_KIND_CODE)
     code = harness.code(LAST)
-    with pytest.raises(WrongState, match="needs its drop-off code"):
+    with pytest.raises(WrongState, match="requires the drop-off code"):
         harness.progress("COMPLETED")
     progress = courier_pb.Progress(job_id="job", step="PROGRESS_STEP_COMPLETED", code=code)
     harness.do(Command(ReportProgressRequest(courier_id="bo", progress=progress)))

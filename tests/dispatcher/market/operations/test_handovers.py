@@ -163,7 +163,7 @@ def test_the_stop_of_a_handover_cannot_be_left_out_and_costs_the_client_nothing(
     harness = aboard()
     harness.online("cy")
     hand_over(harness, share=0.1)
-    with pytest.raises(WrongState, match="keep the stop of the handover"):
+    with pytest.raises(WrongState, match="keep the handover as the first open stop"):
         harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", stops={"stops": (stop(END),)})))
     with pytest.raises(WrongState, match="without its load"):
         harness.progress("FAILED", courier_id="cy", stop=1)

@@ -153,7 +153,7 @@ def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, releas
     did = "wrote off $1.00 of your account" if release else "settled $1.00 of your account: T-1"
     account = "fares. You owed" if person_id == "ann" else "pay. You were owed"
     assert sentence == f"An operator {did}. Account: {account} this amount. Reason: end of the month"
-    with pytest.raises(InvalidField, match=", the open balance"):
+    with pytest.raises(InvalidField, match=", the amount that can be settled"):
         settle(harness, person_id, owed, release=release)
     settle(harness, person_id, release=release)
     assert person_id not in balances(harness)

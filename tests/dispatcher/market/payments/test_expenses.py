@@ -88,7 +88,7 @@ def test_expenses_stay_within_the_limits_of_the_policy_of_the_quote() -> None:
     with pytest.raises(WrongState, match="does not reimburse parking expenses"):
         spend(harness, 100, PARKING)
     spend(harness, 600)
-    with pytest.raises(InvalidField, match=r"at most \$10\.00 for toll, and this one has \$6\.00 already"):
+    with pytest.raises(InvalidField, match=r"toll expenses are limited to \$10\.00 per job, and \$6\.00 has already"):
         spend(harness, 401)
     spend(harness, 400)
     assert [expense.minor_units for expense in harness.job().expenses] == [600, 400]
@@ -97,7 +97,7 @@ def test_expenses_stay_within_the_limits_of_the_policy_of_the_quote() -> None:
 def test_only_the_courier_who_has_picked_a_job_up_can_add_expenses_to_it() -> None:
     harness = MarketHarness()
     harness.assign()
-    with pytest.raises(WrongState, match="not picked up yet"):
+    with pytest.raises(WrongState, match="not been picked up yet"):
         spend(harness, 100)
     harness.progress("PICKED_UP")
     with pytest.raises(DispatchError, match="not assigned to this courier"):

@@ -91,7 +91,7 @@ def test_people_who_shared_a_job_decide_no_review_about_each_others_accounts(sub
     opened = queries.reviews(harness.market).values()
     review_id = next(one.review_id for one in opened if one.kind == transparency_pb.REVIEW_KIND_STANDING)
     for person in {"client", "declines", "holds"} - {subject}:
-        with pytest.raises(NotYours, match="with whom you have had a job"):
+        with pytest.raises(NotYours, match="a person you have worked with"):
             harness.do(Command(ClaimReviewRequest(reviewer_id=person, review_id=review_id)))
     harness.do(Command(ClaimReviewRequest(reviewer_id="stranger", review_id=review_id)))
 

@@ -99,5 +99,5 @@ def test_an_operator_cannot_assign_a_job_to_its_own_client() -> None:
     harness = MarketHarness()
     harness.online("bo")
     harness.place(client_id="bo")
-    with pytest.raises(WrongState, match="the courier has ordered this job"):
+    with pytest.raises(WrongState, match="the courier is this job's client"):
         assign(harness)

@@ -128,7 +128,7 @@ def test_a_pickup_beyond_the_capacity_is_refused_until_the_courier_has_unloaded(
     harness.round()
     harness.answer(harness.job("b").offer_id)
     harness.progress("PICKED_UP", "b")
-    with pytest.raises(WrongState, match="first report the stops that unload"):
+    with pytest.raises(WrongState, match="report the unloading stops first"):
         harness.progress("PICKED_UP", "a")
     harness.progress("COMPLETED", "b")
     harness.progress("PICKED_UP", "a")

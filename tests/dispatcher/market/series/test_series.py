@@ -207,7 +207,7 @@ def test_no_date_in_a_call_makes_the_market_expand_more_than_a_year_of_a_rule(da
     ],
 )
 def test_a_rule_without_a_date_in_the_next_year_is_refused(rule: str) -> None:
-    with pytest.raises(InvalidField, match=r"recurrence\.rule: has no further pickup within a year"):
+    with pytest.raises(InvalidField, match=r"recurrence\.rule: has no more pickups within the next year"):
         created(rule)
 
 

@@ -225,7 +225,7 @@ def test_every_way_to_place_a_job_meets_the_limit_until_an_operator_raises_it() 
 
     accept = Command(PlaceJobRequest(quote_id="quote", client_id="ann"))
     for command in (Command(PlaceJobRequest(client_id="ann", spec=spec()), item_id="third"), accept):
-        with pytest.raises(ClientLimitReached, match="limit open_jobs of ann") as refused:
+        with pytest.raises(ClientLimitReached, match="open_jobs limit for ann") as refused:
             harness.do(command)
         assert (refused.value.reason, refused.value.metadata["limit"]) == ("TOO_MANY_OPEN_JOBS", "2")
     harness.place("other", "cy")

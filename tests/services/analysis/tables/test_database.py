@@ -80,7 +80,7 @@ async def test_no_schema_in_the_search_path_of_the_market_takes_tables(database:
 async def test_a_user_needs_only_the_privilege_to_create_tables_in_the_schema(tables: Path, database: str) -> None:
     await execute(database, "CREATE ROLE alice LOGIN; CREATE SCHEMA granted")
     alice = database.replace("//gig@", "//alice@")
-    with pytest.raises(DispatchError, match="permission denied for schema granted: use a user who may create tables"):
+    with pytest.raises(DispatchError, match="permission denied for schema granted: use a role that can create tables"):
         await Target(alice, "granted").check()
     await execute(database, "GRANT USAGE, CREATE ON SCHEMA granted TO alice")
     await load(alice, "granted", tables)

@@ -105,7 +105,7 @@ def test_a_translated_document_has_no_english(kind: ReportKind, language: str, s
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        (("--since", "soon"), "--since: 'soon' is not a day"),
+        (("--since", "soon"), "--since: 'soon' is not a date"),
         (("--since", "2027-02-01", "--until", "2027-01-01"), "--until: 2027-01-01 is before"),
         (("--since", "2031-01-01"), "the log covers 2026-11-20 to 2026-11-20"),
         (("--language", "xx"), "--language: must be one of"),

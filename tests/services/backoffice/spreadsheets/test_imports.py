@@ -338,7 +338,7 @@ async def test_a_client_cannot_import_for_another(market, shop) -> None:
     request = job_service_pb.ImportJobsRequest(
         request_id="a", client_id=shop, content=as_csv([HEADER, ["A", HOUSE, SHOP]])
     )
-    with pytest.raises(grpc.aio.AioRpcError, match="must be your own id"):
+    with pytest.raises(grpc.aio.AioRpcError, match="must be your own ID"):
         await market.jobs.ImportJobs(request, metadata=WALLET.get_metadata("client", "ann"))
 
 

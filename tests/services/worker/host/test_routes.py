@@ -154,11 +154,11 @@ async def test_a_server_without_the_roads_of_its_market_warns(pool, caplog) -> N
     for table in RiverCity(), RiverCity(), None, None:
         async with broken_market(pool, "lost-roads", table=table):
             pass
-    assert sum("used roads, but this server has none" in message for message in caplog.messages) == 1
+    assert sum("used a road network, but this server has none" in message for message in caplog.messages) == 1
 
 
 async def test_a_server_without_the_router_of_its_market_warns(pool, caplog) -> None:
     async with valhalla() as (_, router), broken_market(pool, "lost-router", router=router) as market:
         await place(market)
     async with broken_market(pool, "lost-router"):
-        assert "used roads, but this server has none" in caplog.text
+        assert "used a road network, but this server has none" in caplog.text

@@ -84,7 +84,7 @@ async def test_the_client_gives_the_courier_a_code_for_the_pickup(jobs, couriers
     assert code not in str(seen)
 
     picked_up = courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_PICKED_UP")
-    assert "needs its pickup code" in (await bo.refused(progress=picked_up)).message
+    assert "requires the pickup code" in (await bo.refused(progress=picked_up)).message
     picked_up.code = f"{(int(code) + 1) % 10**6:06d}"
     for _ in range(5):
         assert "not the pickup code" in (await bo.refused(progress=picked_up)).message
@@ -126,7 +126,7 @@ async def test_a_photo_proves_a_delivery(jobs, couriers, connect, name, island) 
     await bo.accept((await bo.offer()).offer_id)
 
     early = couriers.AddProof(photo(bo.courier_id, placed.job_id))
-    assert "not picked up yet" in await refused(early, grpc.StatusCode.FAILED_PRECONDITION)
+    assert "not been picked up yet" in await refused(early, grpc.StatusCode.FAILED_PRECONDITION)
 
     await bo.report(placed.job_id, "PICKED_UP")
     completed = {"job_id": placed.job_id, "step": "PROGRESS_STEP_COMPLETED"}

@@ -94,7 +94,7 @@ async def test_the_limit_of_a_client_is_set_shown_and_reset(server, jobs, name, 
     await jobs.PlaceJob(place_request(name, island))
     second = place_request(name, island)
     second.request_id = "second"
-    with pytest.raises(grpc.aio.AioRpcError, match=f"limit open_jobs of {name}") as refused:
+    with pytest.raises(grpc.aio.AioRpcError, match=f"open_jobs limit for {name}") as refused:
         await jobs.PlaceJob(second)
     assert refused.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
     shown = (await call(server, "OperationsService/GetClientLimits", client_id=name))["status"]
@@ -146,7 +146,7 @@ async def test_open_accounts_are_listed_settled_and_released(server, jobs, conne
     settle = partial(call, server, "OperationsService/SettleAccount", reason="asked for")
     hand_in = partial(settle, account="ACCOUNT_COURIER_CASH", direction="PAYMENT_DIRECTION_PERSON_PAYS")
     pay_out = partial(settle, account="ACCOUNT_CLIENT_CASH", direction="PAYMENT_DIRECTION_PLATFORM_PAYS")
-    with pytest.raises(RuntimeError, match=r"minor_units: must be at most \$90.00, the open balance"):
+    with pytest.raises(RuntimeError, match=r"minor_units: must be at most \$90.00, the amount that can be settled"):
         await hand_in(person_id=bo.courier_id, minor_units=9100, reference="R-1")
     settled = await hand_in(person_id=bo.courier_id, minor_units=4000, reference="R-1")
     assert settled["account"]["balance"]["minor_units"] == "-5000"
@@ -185,8 +185,8 @@ async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jo
     assert ";USD;4,50;" in (await gig(server, "month", "export", *own, "--by-job", "--decimal-comma")).stdout
     for amount, fault in (
         ("0", "--amount: must not be 0"),
-        ("", "is not an amount in USD"),
-        ("nan", "is not an amount in USD"),
+        ("", "is not a valid amount in USD"),
+        ("nan", "is not a valid amount in USD"),
         ("1e30", "--amount: must be at most $10,000,000.00"),
     ):
         refused = await run(server, "month", "settle", *own, "--amount", amount)

@@ -188,8 +188,8 @@ async def test_the_next_person_sees_nothing_of_the_previous_one(demo: DemoServer
     ("token", "method", "request_", "status", "text"),
     [
         ("", "PayService/GetStatement", '{"workerId": "courier-1"}', 401, "sign in"),
-        ("courier-2", "PayService/GetStatement", '{"workerId": "courier-1"}', 403, "must be your own id"),
-        ("courier-2", "TransparencyService/GetMyMeasures", '{"courierId": "courier-1"}', 403, "must be your own id"),
+        ("courier-2", "PayService/GetStatement", '{"workerId": "courier-1"}', 403, "must be your own ID"),
+        ("courier-2", "TransparencyService/GetMyMeasures", '{"courierId": "courier-1"}', 403, "must be your own ID"),
         ("courier-1", "PayService/GetStatement", '{"workerId": ', 400, "not JSON"),
         ("courier-1", "PayService/GetStatement", '{"worker": "x"}', 200, "total"),
         ("courier-1", "PayService/GetStatement", '{"workerId": "a b"}', 400, "worker_id"),
