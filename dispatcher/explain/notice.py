@@ -459,7 +459,7 @@ _CONDITIONS = require_exhaustive(
         ),
     },
     get_enum_numbers(policy_pb.StandingCause),
-    "the conditions of rules on standing in the notice to couriers",
+    "standing rule conditions in the courier notice",
 )
 
 

@@ -113,7 +113,7 @@ async def fetch_sums(
         month: The month to sum.
         person_ids: The people to include, or empty for everyone.
         detail: The granularity of the returned rows.
-        after: The pagination cursor: the account and position of the previous page's last row.
+        after: The pagination cursor: the ``account`` and ``place`` columns of the previous page's last row.
         limit: The maximum number of rows, or None for no limit.
     """
     bounds = month.name, to_sql_time(month.start_us), to_sql_time(month.end_us)

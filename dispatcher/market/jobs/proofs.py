@@ -61,7 +61,7 @@ def add_proof(state: MarketState, request: commands.AddProof, context: Context) 
     # A previous courier must leave one slot free for the current courier's proof.
     max_proofs = MAX_PROOFS if is_own else MAX_PROOFS - 1
     if sum(other.stop == proof.stop for other in job.proofs) >= max_proofs:
-        raise WrongState("PROOFS_FULL", f"a stop can have at most {MAX_PROOFS} files", job_id=job.job_id)
+        raise WrongState("PROOFS_FULL", f"you cannot add more files once a stop has {max_proofs}", job_id=job.job_id)
 
     event = context.add(proof_added=events_pb.ProofAdded(job_id=job.job_id, courier_id=request.courier_id, proof=proof))
     event.proof_added.proof.add_time.CopyFrom(timestamp(context.now_us))
@@ -82,7 +82,7 @@ def check_proof(state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, code:
             text = f"this job requires the {name} code: ask for it at {location}, and send it in the code field"
             raise WrongState("CODE_REQUIRED", text, job_id=job.job_id)
         if code != compute_stop_code(state, job, stop):
-            text = f"this is not the {name} code of job {job.job_id!r}: ask for the code again"
+            text = f"incorrect {name} code for job {job.job_id!r}: ask for the code again"
             raise WrongState(WRONG_CODE, text, job_id=job.job_id)
     elif required_kind and all((proof.kind, proof.stop) != (required_kind, stop.stop_id) for proof in job.proofs):
         kind = format_choice(job_pb.ProofKind, required_kind)

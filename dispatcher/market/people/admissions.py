@@ -25,7 +25,7 @@ def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Con
     counts = Counter(document.kind for document in request.documents)
     for kind, count in counts.items():
         if count > 1:
-            raise InvalidField("documents", f"must not contain two documents of the kind {kind!r}", "REPEATED_DOCUMENT")
+            raise InvalidField("documents", f"must not contain more than one {kind!r} document", "REPEATED_DOCUMENT")
 
     now = timestamp(context.now_us)
     admission = courier_pb.Admission(

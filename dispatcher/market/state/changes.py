@@ -21,7 +21,7 @@ def close_change(change: job_pb.JobChange, state: job_pb.JobChangeState.ValueTyp
 
 
 def drop_change(job: job_pb.Job, reason: str) -> None:
-    """Discard or withdraw a job's pending change, because the job has changed since the change was quoted."""
+    """Discard or withdraw a job's pending change when later events have made its quote obsolete."""
     if not job.HasField("change"):
         return
 

@@ -73,7 +73,7 @@ def choose_priced_vehicle(state: MarketState, job: job_pb.Job) -> types_pb.Vehic
 
 
 def _find_pricing_vehicles(state: MarketState, job: job_pb.Job) -> dict[Profile, types_pb.VehicleType.ValueType]:
-    """Return a vehicle type for each profile that can price a job. Its existing type or the policy's comes first."""
+    """Return a vehicle type for each profile that can price a job. The job's or policy's type comes first."""
     carriers = find_carriers(state, job)
     if not state.policy.travel.priced_vehicle:
         carriers.update(job.vehicle_types or [types_pb.VEHICLE_TYPE_CAR])
@@ -128,7 +128,7 @@ def measure_leg(
 
     query = build_route_query(start, end, profile, job)
     route = roads.route(query)
-    # Raising the policy's limit lets clients order further out, but does not extend the map.
+    # A higher policy limit allows stops further from a street, but those stops still count as off the map.
     max_snap_m = min(street_distance_m(state.policy.travel), STREET_DISTANCE_M)
     off_map_m = sum(off_m for off_m in _measure_street_distances(roads, query, route) if off_m > max_snap_m)
     seconds_per_m = seconds / metres if metres else 0.0
@@ -225,7 +225,7 @@ def check_streets(state: MarketState, job: job_pb.Job, exempt_points: Collection
         ranks.append(rank)
 
     text = (
-        f"is more than {street_distance_m(state.policy.travel)} m from a street of this market's map. Choose a place"
+        f"is more than {street_distance_m(state.policy.travel)} m from any street on this market's map. Choose a place"
         " closer to a street, or ask the dispatch desk to enter it as a single order"
     )
     raise InvalidField(get_spec_path(ranks[-1], "place.position"), text, "FAR_FROM_STREET")
@@ -278,7 +278,7 @@ def check_roads(policy: policy_pb.Policy, roads: Roads) -> None:
 
 @contextmanager
 def use_logged_legs(roads: Roads, event: events_pb.Event) -> Iterator[None]:
-    """Make the travel model reuse an event's logged legs while it is applied, and add any new table lookups to it."""
+    """Reuse an event's logged legs while the event is applied, then record any new table lookups in the event."""
     legs = {leg.checksum: (leg.metres, leg.seconds) for leg in event.road_legs}
     roads.logged = legs
     try:

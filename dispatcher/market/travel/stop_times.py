@@ -34,7 +34,7 @@ _KIND_BY_STOP = {
 SHOP_DECIMALS = 4
 # Decimal places that identify the block for any other address (about 100 m).
 BLOCK_DECIMALS = 3
-# Goods that take longer than this were ordered in advance, so they don't reflect the real preparation time.
+# Longer preparation times are ignored, on the assumption that the goods were ordered in advance.
 MAX_PREPARATION_S = 3600
 # Preparation times are capped at twice the estimate plus this margin, to limit the effect of an early outlier.
 OUTLIER_S = 300
@@ -170,7 +170,7 @@ def learn_pickup(state: MarketState, job: job_pb.Job) -> None:
             continue  # picked up on an earlier visit
 
         jobs_at_pickup.append(other)
-        # A courier collecting several jobs waits until the last is ready. Estimated ready times can't show when.
+        # A courier collecting several jobs waits until the last is ready. Only reported ready times count here.
         if since_us < pickup.after_us <= ended_us and not is_ready_time_estimated(other):
             since_us = pickup.after_us
 

@@ -36,7 +36,7 @@ from load_tests.traces.schema import GOODS
 
 # The maximum time span of a replay. It is limited because the market does work every minute, even without requests.
 MAX_DAYS = 3 * 366
-# A pickup booked further ahead than this is treated as a data error, and affects neither the shifts nor the window.
+# A pickup booked further ahead is treated as a data error, and is ignored when choosing shifts and the replay window.
 MAX_BOOKING_US = 90 * DAY_US
 # Generated shifts assume that a booking needs a courier this long before its pickup.
 BOOKING_LEAD_US = 30 * MINUTE_US
@@ -95,8 +95,8 @@ class Day:
 
     Attributes:
         travel: The couriers' actual travel times, regardless of what the policy estimates.
-        seats: The size of the largest party. If the trace has no shifts, every ``largest_vehicle`` is given at least
-            this many seats.
+        seats: The size of the largest party, or 0 if the trace has recorded shifts. Every vehicle of the type
+            ``largest_vehicle`` is given at least this many seats.
         actions: The recorded quotes, ratings, contests and reviews.
         ratings: The recorded ratings (without IDs), keyed by request ID.
     """

@@ -35,7 +35,7 @@ from services.runtime.settings import Settings, resolve
 from services.worker.recovery.restoring import restore as replay_events
 
 Target = Annotated[Path | None, typer.Argument(help="Backup directory.", show_default="the backups setting")]
-Source = Annotated[Path, typer.Argument(help="A specific backup, or the backup directory to restore the latest one.")]
+Source = Annotated[Path, typer.Argument(help="A specific backup, or a backup directory (restores its latest backup).")]
 Verify = Annotated[
     bool,
     typer.Option(
@@ -50,10 +50,10 @@ Until = Annotated[
     ),
 ]
 AFTER_RESTORE = f"""\
-Later work is missing. Repeat later erasures and sign-outs, and revoke again the keys that were revoked since.
+Everything after this point is missing. Redo any erasures, sign-outs and key revocations made since then.
 Devices that have renewed their session since then need a new invitation.
-Couriers' pages and witnesses that saw later events warn that the past has changed, and name the restore.
-Job numbers skip {SKIPPED_JOB_NUMBERS:,}, so that new jobs do not get the numbers of lost ones."""
+Courier pages and log witnesses that saw later events will warn that the history has changed, citing this restore.
+Job numbers jump ahead by {SKIPPED_JOB_NUMBERS:,}, so that new jobs do not reuse the numbers of lost ones."""
 
 
 @options.with_stored_log()
@@ -123,7 +123,7 @@ async def _verify(folder: Path, settings: Settings, *, as_json: bool) -> None:
         print(json.dumps(summary))
     else:
         counts = f"{pluralise(event_count, 'event')}, {pluralise(fault_count, 'fault')}"
-        typer.echo(f"Restored {path} as a trial, and checked its log and ledger: {counts}")
+        typer.echo(f"Test-restored {path} and checked its log and ledger: {counts}")
     report_violations(first_faults, fault_count, "faults")
 
 
@@ -206,7 +206,7 @@ async def _fetch_last_event(pool: asyncpg.Pool, market_id: str) -> Event:
 
 def _check_until(until: int, last_sequence: int) -> None:
     if until > last_sequence:
-        raise BackupError(f"--until must be at most {last_sequence}, the last event of the backup")
+        raise BackupError(f"--until must be at most {last_sequence}, the last event in the backup")
 
 
 def _build_serve_command(settings: Settings, market_ids: Collection[str], paths: Mapping[str, Path | str]) -> str:

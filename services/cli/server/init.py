@@ -47,14 +47,14 @@ QUESTIONS = {
     "city": "Name of your city or village",
     "time_zone": "Time zone",
     "currency": "Currency",
-    "tax": "Tax included in your prices, in percent",
+    "tax": "Tax rate included in your prices, as a percentage",
     "kind": "Job type: delivery or rides",
-    "goods": "What you mostly deliver: meals (cooked to order), express (ready and urgent) or parcels (in tours)",
+    "goods": "What you mostly deliver: meals (cooked to order), express (ready and urgent) or parcels (multi-drop)",
     "vehicles": "Vehicles, separated by commas: foot, bicycle, cargo_bike, motorcycle, car, van",
     "price": "Price per job, including tax",
     "price_per_km": "Additional price per km",
     "riders_pay": "How riders usually pay: car (cash or the driver's card terminal) or account (billed monthly)",
-    "paid_by": "Pay couriers by job or hour",
+    "paid_by": "Pay couriers per job or per hour: job or hour",
     "hourly_wage": "Gross hourly wage",
     "dispatch": "Dispatch mode: assign (automatic) or propose (you assign each job with one click)",
     "pay": "Courier pay per job",
@@ -168,7 +168,7 @@ def init(
         (folder / FILE).write_text(market_folder.render_settings(choices, profiles), "utf-8")
     typer.echo(f"\nWrote the settings to {folder / FILE}, and prices, pay and rules to {folder / POLICY_FILE}.")
     if not choices.backups:
-        typer.echo(f"The server makes no backups. For one each hour, set backups in {FILE}.")
+        typer.echo(f"Backups are turned off. To enable hourly backups, set `backups` in {FILE}.")
 
     with exit_on_error():
         _provide_postgres(folder)
@@ -193,7 +193,7 @@ def _provide_postgres(folder: Path) -> None:
     """Install PostgreSQL if it is missing, and warn about anything else that would prevent it from starting."""
     if closed_folder := SystemUser.choose().find_closed_folder(folder.resolve()):
         warn(
-            f"PostgreSQL does not run as root, and its user cannot access {closed_folder}. Before you start the "
+            f"PostgreSQL must run as a non-root user, which cannot access {closed_folder}. Before you start the "
             f"server, move the folder to a place such as /srv, or run: chmod o+x {shlex.quote(str(closed_folder))}"
         )
 
@@ -444,7 +444,7 @@ def _get_profiles(vehicles: Sequence[types_pb.VehicleType.ValueType]) -> list[Pr
 
 
 def _prepare_backups(folder: Path, text: str) -> str:
-    """Create and mark the backup directory and return its absolute path, or an empty string if none was given."""
+    """Create the backup directory and its marker file. Return its absolute path, or "" if none was given."""
     if not text:
         return ""
 

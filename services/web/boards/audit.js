@@ -1,4 +1,4 @@
-// The dashboard row for the latest `gig audit` result. It doesn't need Prometheus, so representatives see it too.
+// The dashboard row for the latest `gig audit` result. It doesn't use Prometheus, so worker representatives see it too.
 import { el } from "/assets/shared/elements.js";
 import { minutes } from "/assets/shared/formats.js";
 import { gettext, locale, pgettext } from "/assets/shared/language.js";

@@ -15,7 +15,7 @@ const TONES = [
 
 /**
  * Return the cells as GeoJSON features, shaded relative to the largest value, and a legend caption for that value.
- * `heat` is "couriers", "jobs", "surge" or an empty string.
+ * `heat` is "couriers", "jobs", "surge" or an empty string. For surge, the value is the distance from 100% either way.
  */
 export function heatOf({ cells, surge }, shapes, heat) {
   if (!heat) return [[], ""];

@@ -101,7 +101,7 @@ class PayService:
     async def _fetch_job_parts(
         self, courier_id: str, since_us: int, until_us: int, paid_ids: list[str]
     ) -> list[job_pb.Job]:
-        """Return the courier's own part of each job that was assigned to them in a period or is in ``paid_ids``."""
+        """Return the courier's own part of each job that they worked on in a period or that is in ``paid_ids``."""
         pool = await self._runtime.wait_for_projections()
         market_id = self._runtime.market_id
         jobs = await lookups.list_courier_jobs(pool, market_id, courier_id, since_us, until_us, paid_ids)

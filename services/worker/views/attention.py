@@ -49,13 +49,13 @@ STALE_POSITION = oversight_pb.ATTENTION_KIND_STALE_POSITION
 MAX_STALE_POSITIONS = 1_000
 SENTENCES = {
     oversight_pb.ATTENTION_KIND_GOODS_KEPT: (
-        "{jobs}: the shift of {courier} has ended with the goods. They go on with the next shift, or with a handover."
+        "{jobs}: {courier} ended their shift with goods undelivered. Delivery resumes next shift or after a handover."
     ),
-    oversight_pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} could not deliver. Check where the goods go.",
+    oversight_pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} could not deliver. Decide where the goods go next.",
     oversight_pb.ATTENTION_KIND_FAILED_RIDE: (
-        "{jobs}: {courier} broke the ride off, and is paid more than the rider is charged. Check whether a fare is due."
+        "{jobs}: {courier} ended the ride early and is paid more than the rider is charged. Check if a fare is due."
     ),
-    oversight_pb.ATTENTION_KIND_NOBODY_THERE: "{jobs}: {courier} found nobody there. Call the recipient, and decide.",
+    oversight_pb.ATTENTION_KIND_NOBODY_THERE: "{jobs}: {courier} found nobody there. Call the recipient and follow up.",
     oversight_pb.ATTENTION_KIND_HANDED_BACK: (
         "{jobs}: handed back by {courier}. Choose a courier, or leave it to matching."
     ),
@@ -67,16 +67,16 @@ SENTENCES = {
         "{jobs}: no vehicle online can serve this booking. Ask a suitable courier to go online, or reserve it for one."
     ),
     oversight_pb.ATTENTION_KIND_PLANNED_LATE: (
-        "{jobs}: the couriers online cannot be in time. Ask another courier to go online, or notify the client."
+        "{jobs}: no online courier can arrive on time. Ask another courier to go online, or notify the client."
     ),
     oversight_pb.ATTENTION_KIND_LATE_PICKUP: (
-        "{jobs}: {courier} is late for the pickup, so the client can cancel for free. Call, or reassign the job."
+        "{jobs}: {courier} is late for the pickup, so the client can cancel for free. Call the courier or reassign it."
     ),
     oversight_pb.ATTENTION_KIND_COURIER_WAITS: (
-        "{jobs}: {courier} waits at a stop. Call the courier, or the person there."
+        "{jobs}: {courier} is waiting at a stop. Call the courier or the contact at the stop."
     ),
     oversight_pb.ATTENTION_KIND_AWAITS_COURIER: (
-        "{jobs}: {courier} has not begun. Ask them to open the app and go online, or choose another courier."
+        "{jobs}: {courier} has not started yet. Ask them to open the app and go online, or choose another courier."
     ),
 }
 
@@ -123,7 +123,7 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
     ]
     yield from urgent_items
 
-    # List each job only once, under its most urgent item.
+    # Skip the following items for jobs that are already listed.
     listed_ids = {job_id for item in urgent_items for job_id in (item.subject, *item.job_ids)}
     for item in (*_find_waits_for_people(sources), *_find_late_pickups(sources)):
         if item.subject not in listed_ids:
@@ -223,15 +223,15 @@ def _find_kept_goods(market: Market) -> Iterator[oversight_pb.AttentionItem]:
 
 
 def _find_shifts_to_check(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item for each hourly courier who is on shift but long inactive, or whose last shift needs checking."""
+    """Yield an item for each hourly courier who has been idle on shift for hours or whose last shift needs checking."""
     market = runtime.market
     for courier in queries.hourly_couriers(market):
         last_shift = courier.timekeeping.last_shift
         if since_us := queries.quiet_since_us(market, courier.courier_id, runtime.clock.now()):
-            advice = "{courier} is on shift but has shown no sign of work for hours. Call them, or end the shift."
+            advice = "{courier} is on shift but has been inactive for hours. Call them, or end the shift."
         elif last_shift.needs_check:
             since_us = timestamp_us(last_shift.end_time)
-            advice = "The last shift of {courier} may be wrong. Open the timesheet, and correct or confirm it."
+            advice = "The last shift recorded for {courier} may be wrong. Correct or confirm it in the timesheet."
         else:
             continue
 
@@ -374,9 +374,9 @@ def _find_stale_positions(sources: OverviewSources) -> Iterator[oversight_pb.Att
             subject=courier_id,
             since=timestamp(seen_us + limit_us),
             sentence=(
-                f"The last position of courier {courier_id} is {format_duration(now - seen_us)} old, and {stream}. "
+                f"The last position from courier {courier_id} is {format_duration(now - seen_us)} old, and {stream}. "
                 f"The courier gets no offers until a position less than {format_duration(limit_us)} old arrives. "
-                "Ask the courier to open the app and allow it to use the location."
+                "Ask the courier to open the app and allow location access."
             ),
         )
 
@@ -415,7 +415,7 @@ URGENCY = require_exhaustive(
         oversight_pb.ATTENTION_KIND_LATE_REPORT: 3,
         oversight_pb.ATTENTION_KIND_NOBODY_THERE: 3,
         oversight_pb.ATTENTION_KIND_NOT_DELIVERED: 3,
-        # A client is waiting.
+        # Everything else: mostly waiting clients (4-6), then server problems (7) and routine follow-up (8-10).
         oversight_pb.ATTENTION_KIND_HANDED_BACK: 4,
         oversight_pb.ATTENTION_KIND_UNSERVED_BOOKING: 4,
         oversight_pb.ATTENTION_KIND_NO_VEHICLE: 5,
@@ -444,7 +444,7 @@ URGENCY = require_exhaustive(
         oversight_pb.ATTENTION_KIND_STALE_POSITION: 10,
     },
     get_enum_numbers(oversight_pb.AttentionKind),
-    "urgency of the kinds of attention items",
+    "urgency of each attention item kind",
 )
 
 

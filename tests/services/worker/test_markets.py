@@ -129,7 +129,11 @@ async def test_a_damaged_market_and_one_of_another_process_do_not_affect_the_oth
         assert [*process.served.supervisors] == [sound]
         await process.place(sound, "job")
         assert process.jobs(sound) == {"job"}
-        reports = [record.getMessage() for record in caplog.records if "is not served" in record.getMessage()]
+        reports = [
+            record.getMessage()
+            for record in caplog.records
+            if "failed to load and is unavailable" in record.getMessage()
+        ]
         assert [name in report for name, report in zip((broken, held), reports, strict=True)] == [True, True]
 
 

@@ -78,7 +78,7 @@ async def test_vehicles_are_priced_offered_and_drawn_on_their_own_routes(postgre
         assert max(at.latitude for at in leg.positions) == pytest.approx(CITY.place(4, 2)[0])
         with pytest.raises(CallError, match="belongs to another user"):
             await eve.route(by_car)
-        with pytest.raises(CallError, match=r"dropoff\.position.* from a street"):
+        with pytest.raises(CallError, match=r"dropoff\.position.* from any street"):
             await ann.quote(spec(WEST, MILAN))
 
         cycled = {"kind": types_pb.JOB_KIND_DELIVERY, "vehicle_types": [types_pb.VEHICLE_TYPE_BICYCLE]}
@@ -111,7 +111,7 @@ async def test_a_quote_equals_the_route_of_the_operators_own_osrm(postgres, tmp_
             (route,) = (await response.json())["routes"]
         async with serving(postgres, roads=url) as server, rider(server) as ann:
             quote = await ann.quote(spec(start, end))
-            with pytest.raises(CallError, match=r"pickup\.position.* from a street"):
+            with pytest.raises(CallError, match=r"pickup\.position.* from any street"):
                 await ann.quote(spec(MILAN, end))
     assert (quote.trip_source, quote.trip_distance_metres) == (ROUTER, round(route["distance"]))
     assert quote.trip_duration.seconds == pytest.approx(route["duration"], abs=1)

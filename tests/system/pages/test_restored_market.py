@@ -74,7 +74,7 @@ async def test_a_restore_is_named_and_a_courier_whom_it_signs_out_can_prove_the_
 
         await server.stop()
         shutil.rmtree(server.data_dir / "postgres")
-        assert "warn that the past has changed" in (await gig("restore", tmp_path / "backup", *data)).stdout
+        assert "warn that the history has changed" in (await gig("restore", tmp_path / "backup", *data)).stdout
         await server.start()
 
         warned = await gig(*witness)

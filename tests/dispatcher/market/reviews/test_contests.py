@@ -136,7 +136,7 @@ def test_nobody_can_fill_the_queue_of_reviews_and_delay_the_answers_to_others() 
         harness.do(Command(CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
     prices = [decision_of(harness, harness.job(f"job-{number}").price_decision_id, "ann") for number in range(101)]
     reviews = [contest(harness, price, person_id="ann") for price in prices[:100]]
-    with pytest.raises(WrongState, match="100 of your contests wait"):
+    with pytest.raises(WrongState, match="100 of your contests are still open"):
         contest(harness, prices[100], person_id="ann")
     # An answer makes room for the next contest.
     decide(harness, reviews[0])

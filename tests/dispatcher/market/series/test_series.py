@@ -157,7 +157,7 @@ def test_a_skipped_date_has_no_job() -> None:
     harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-11-17")))
     assert upcoming(harness)[:2] == ["Wed 11-15 07:45", "Sat 11-18 07:45"]
     harness.wait(0)
-    with pytest.raises(WrongState, match="cancel the job if it is already placed"):
+    with pytest.raises(WrongState, match="cancel the job if it has already been placed"):
         harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-11-15")))
     with pytest.raises(InvalidField, match="date: must be a date"):
         harness.do(Command(SkipSeriesDateRequest(series_id="run", client_id="ann", date="2023-02-30")))

@@ -126,7 +126,7 @@ def test_a_stop_far_from_a_street_is_refused_with_its_field(far: str, field: str
 
     harness = city()
     harness.place("near", **order(400))
-    with pytest.raises(InvalidField, match="more than 500 m from a street") as refused:
+    with pytest.raises(InvalidField, match="more than 500 m from any street") as refused:
         harness.place(**order(600))
     assert (refused.value.field, refused.value.reason) == (field, "FAR_FROM_STREET")
 

@@ -76,5 +76,5 @@ def test_speed_factors_change_the_times_of_a_road_network() -> None:
     metres, seconds = travel.leg(40.0, -74.0, 40.01, -74.0, 0.0)
     assert metres / seconds == pytest.approx(5.5 / 2)
     chosen.travel.roads.speed_factors.append(0.5)
-    with pytest.raises(PolicyError, match=r"travel\.roads\.speed_factors.* 1 factor, or 24"):
+    with pytest.raises(PolicyError, match=r"travel\.roads\.speed_factors.* 1 factor or 24"):
         policy.validate_policy(chosen)

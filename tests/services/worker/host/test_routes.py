@@ -53,7 +53,7 @@ async def test_the_router_prices_jobs_and_without_it_they_are_marked_and_reporte
 
 async def test_the_router_decides_whether_a_place_is_far_from_a_street(pool) -> None:
     async with valhalla() as (_, router), broken_market(pool, table=RiverCity(), router=router) as market:
-        with pytest.raises(InvalidField, match=r"dropoff\.position.* from a street"):
+        with pytest.raises(InvalidField, match=r"dropoff\.position.* from any street"):
             await place(market, dropoff=(45.46, 9.19))
         beyond_the_table = north(-31_000)
         assert (await place(market, dropoff=beyond_the_table)).trip_distance_metres == METRES

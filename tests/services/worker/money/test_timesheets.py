@@ -111,7 +111,7 @@ async def test_the_desk_lists_a_quiet_shift_until_it_is_confirmed_and_the_file_h
 
         await here.do(Command(SetBreakRequest(courier_id="bo", on_break=False)))
         await here.do(Command(GoOfflineRequest(courier_id="bo")))
-        assert "correct or confirm" in "".join(await list_problems())
+        assert "Correct or confirm" in "".join(await list_problems())
         (row,) = csv.DictReader(io.StringIO((await here.olu.export_month("2027-11", by_job=True)).decode()))
         cells = [row[name] for name in ("start", "end", "break_hours", "hours")]
         assert cells == ["2027-11-01 08:00:00", "2027-11-01 11:00:00", "2.0000", "1.0000"]

@@ -158,7 +158,7 @@ async def test_an_unanswered_offer_times_out_and_the_job_goes_to_the_next_courie
     assert second.offer_id != first.offer_id
     status = await bo.refused(answer=courier_pb.OfferAnswer(offer_id=first.offer_id, answer=courier_pb.ANSWER_ACCEPT))
     assert status.code == grpc.StatusCode.FAILED_PRECONDITION.value[0]
-    assert "time to answer" in status.message
+    assert "this offer has expired" in status.message
 
 
 async def test_exactly_one_of_many_simultaneous_accepts_wins(jobs, couriers, connect, name, island) -> None:
