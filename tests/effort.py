@@ -14,7 +14,7 @@ from load_tests.simulation.replay.trace_replay import replay_day
 from load_tests.traces.generated import generate_day
 
 # With Python 3.11 and the locked libraries.
-RECORDED_CALLS = 912_611
+RECORDED_CALLS = 904_525
 ALLOWED_GROWTH = 0.05
 
 

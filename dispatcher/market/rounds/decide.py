@@ -89,7 +89,10 @@ def open_round(
             return None
 
     problem = build_problem(state, numbers, sharing, positions, now_us, queue)
-    problem = replace(problem, bookings=bookings, reach_fraction=compute_reach_fraction(state, queue, numbers, now_us))
+    if bookings is not None:
+        problem = replace(problem, bookings=bookings)
+    if state.policy.matching.HasField("adaptive_reach"):
+        problem = replace(problem, reach_fraction=compute_reach_fraction(state, queue, numbers, now_us))
     problem = delay_overdue_couriers(problem, state, numbers, now_us)
     if problem.solver is Solver.ROUTE_SEARCH:
         problem = replace(problem, expiring=_find_expiring_jobs(state, queue, now_us))

@@ -76,7 +76,12 @@ def test_it_suggests_what_suits_the_city_and_asks_again_after_a_bad_reply(tmp_pa
     replies += ["Sakura Cabs", "+81 3 1234", "", "/no/map.osm", "", ""]
     done = gig("init", tmp_path, replies="\n".join(replies) + "\n")
     assert done.exit_code == 0, done.output
-    for reason in ("from 0.00 to 100.00", "one or more of car, van, motorcycle\n", "from 0 to", "no file /no/map.osm"):
+    for reason in (
+        "from 0.00 to 100.00",
+        "one or more of car, van, motorcycle\n",
+        "from 0 to",
+        "/no/map.osm does not exist",
+    ):
         assert reason in done.output
     assert done.output.strip().endswith(f"cd {tmp_path} && gig serve")
     found = resolve({}, tmp_path / "gig.toml")
@@ -157,8 +162,8 @@ async def test_without_an_extract_the_map_opens_in_the_time_zone(tmp_path: Path)
         ((*OPTIONS, "--goods", "fish"), "--goods: must be meals, express or parcels"),
         ((*OPTIONS, "--centre", "91,0"), "--centre: must be latitude,longitude"),
         ((*OPTIONS, "--backups", "/no/backups"), "--backups: /no does not exist: mount its disk"),
-        ((*OPTIONS, "--extract", "/no/map.osm"), "--extract: there is no file /no/map.osm"),
-        ((*OPTIONS, "--extract", "~Downloads/map.osm"), "--extract: there is no file ~Downloads/map.osm"),
+        ((*OPTIONS, "--extract", "/no/map.osm"), "--extract: /no/map.osm does not exist"),
+        ((*OPTIONS, "--extract", "~Downloads/map.osm"), "--extract: ~Downloads/map.osm does not exist"),
     ],
 )
 def test_an_error_names_the_option_and_nothing_is_written(tmp_path: Path, options: tuple[str, ...], error: str) -> None:
