@@ -19,6 +19,7 @@ from load_tests.traces.describing import Box
 from load_tests.traces.describing import describe as describe_trace
 from load_tests.traces.errors import TraceError, exit_on_trace_error
 from load_tests.traces.formats import FORMATS
+from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
 from load_tests.traces.generated import DEFAULT_SEED, generate_day
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import open_trace
@@ -130,7 +131,7 @@ def sample(
 
 @trace.command()
 def generate(
-    out: Out,
+    out: Annotated[Path, typer.Argument(help="Output directory. A generated trace already in it is replaced.")],
     requests: Annotated[int, typer.Option(min=1, max=5_000_000, help="Number of rides.")] = 5_000,
     couriers: Annotated[int, typer.Option(min=1, max=200_000, help="Number of couriers; each works one shift.")] = 100,
     seed: Annotated[int, typer.Option(min=0, help="Random seed.")] = DEFAULT_SEED,
@@ -146,12 +147,18 @@ def generate(
         if since_hour >= until_hour:
             raise TraceError(f"--until-hour {until_hour} must be later than --since-hour {since_hour}")
 
+        old_metadata = read_metadata(out / METADATA_FILE) if (out / METADATA_FILE).exists() else None
+        if old_metadata and old_metadata.format != "generated":
+            raise TraceError(f"{out}: contains the recorded trace {old_metadata.name!r}; choose another folder")
+
         day = generate_day(
             requests, couriers, seed, all_day=all_day, hours=(since_hour, until_hour), stops_share=stops_share
         )
         source = day.source()
         request_count = write_trace(source, out)
 
+    if old_metadata:
+        typer.echo(f"Replaced the trace {old_metadata.name!r}")
     _print_written(source, request_count, out)
 
 

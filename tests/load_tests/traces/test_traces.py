@@ -398,3 +398,16 @@ def test_the_command_reports_errors_in_one_line_with_exit_code_2(tmp_path: Path)
         done = runner.invoke(trace_app, arguments)
         assert done.exit_code == 2, done.output
         assert sentence in done.output
+
+
+def test_generate_reports_a_replaced_trace_and_never_replaces_a_recorded_one(tmp_path: Path) -> None:
+    command = ["generate", str(tmp_path / "day"), "--requests", "5", "--couriers", "2"]
+    assert "Replaced" not in CliRunner().invoke(trace_app, command).output
+    assert "Replaced the trace 'generated-5-2-" in CliRunner().invoke(trace_app, command).output
+
+    rides = tmp_path / "rides.csv"
+    header = "request_time,pickup_latitude,pickup_longitude,dropoff_latitude,dropoff_longitude"
+    rides.write_text(f"{header}\n2026-05-01T11:00:00Z,50,8,50.01,8\n")
+    write_trace(open_trace(rides, ReadOptions()), tmp_path / "day")
+    assert "contains the recorded trace" in CliRunner().invoke(trace_app, command).output
+    assert len(read_trace(tmp_path / "day").requests) == 1
