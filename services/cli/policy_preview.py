@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from datetime import UTC, tzinfo
+
 from rich.table import Column, Table
 
 from dispatcher.core.formatting import format_choice
@@ -20,7 +23,7 @@ MAX_PRINTED = 5
 MIN_WORKED_S = 60
 
 
-def summarise_preview(preview: PolicyPreview) -> list[tuple[str, str]]:
+def summarise_preview(preview: PolicyPreview, zone: tzinfo = UTC) -> list[tuple[str, str]]:
     """Return the totals and their caveats as (label, text) rows."""
     unevaluated = (
         [("Not evaluated", ", ".join(preview.unevaluated_parameters))] if preview.unevaluated_parameters else []
@@ -31,9 +34,9 @@ def summarise_preview(preview: PolicyPreview) -> list[tuple[str, str]]:
     pays = [courier.pay for courier in preview.couriers]
     losers = sum(pay.after < pay.before for pay in pays)
     total = RepricedAmount(before=sum(pay.before for pay in pays), after=sum(pay.after for pay in pays))
-    start, end = (f"{time.ToDatetime():%Y-%m-%d %H:%M}" for time in (preview.start_time, preview.end_time))
+    start, end = (f"{time.ToDatetime(zone):%Y-%m-%d %H:%M}" for time in (preview.start_time, preview.end_time))
     rows = [
-        ("Period", f"{start} to {end} UTC"),
+        ("Period", f"{start} to {end} {zone}"),
         ("Couriers who lose", f"{losers:,} of {len(pays):,} ({100 * losers / len(pays):.0f} %)"),
     ]
     for label, amount in (("Total pay", total), ("Fares", preview.fares), ("Margin after tax", preview.margin)):
@@ -62,20 +65,23 @@ def list_courier_rows(preview: PolicyPreview) -> list[tuple[str, ...]]:
     return rows
 
 
-def print_preview(preview: PolicyPreview, how_to_get_all: str) -> None:
-    """Print the summary, and the couriers with the largest losses and gains."""
+def print_preview(
+    preview: PolicyPreview, how_to_get_all: str, zone: tzinfo = UTC, name_of: Callable[[str], str] = str
+) -> None:
+    """Print the summary and the largest losses and gains. ``name_of`` returns the label for a courier ID."""
     if preview.HasField("end_time") and not preview.couriers:
         print("There is no recorded work to reprice.")
-    if summary := summarise_preview(preview):
+    if summary := summarise_preview(preview, zone):
         print_table(Table(Column(no_wrap=True), Column(), show_header=False, box=None), summary)
 
     rows = list(zip(preview.couriers, list_courier_rows(preview), strict=True))
     losses = [row for courier, row in rows if courier.pay.after < courier.pay.before]
     gains = [row for courier, row in rows if courier.pay.after > courier.pay.before]
     if shown := losses[:MAX_PRINTED] + gains[-MAX_PRINTED:]:
+        named = [(name_of(courier_id), *cells) for courier_id, *cells in shown]
         amounts = (Column(name, justify="right") for name in COURIER_COLUMNS[1:])
         caption = how_to_get_all if len(shown) < len(rows) else None
-        print_table(Table(COURIER_COLUMNS[0], *amounts, title="Largest changes in pay", caption=caption), shown)
+        print_table(Table(COURIER_COLUMNS[0], *amounts, title="Largest changes in pay", caption=caption), named)
 
 
 def _format_amount(amount: RepricedAmount, currency: str) -> tuple[str, str, str]:

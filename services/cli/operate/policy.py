@@ -8,6 +8,7 @@ import sys
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Annotated, ClassVar
 
@@ -25,9 +26,10 @@ from dispatcher.explain.policy_document import format_policy_document
 from dispatcher.policy.defaults import get_policy_time_zone
 from dispatcher.policy.document import diff_policies, list_parameters
 from dispatcher.policy.merging import find_conflicts, merge_policies, write_changes
-from gig.client import CallError
+from gig.client import CallError, OperatorClient
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1.oversight_service_pb2 import ComparePolicyRequest, PolicyPreview, PreviewPolicyRequest, SetPolicyRequest
+from gig.v1.people_service_pb2 import GetProfileRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, fail
@@ -164,7 +166,8 @@ def publish(
         preview = _fetch_preview(server, new)
         if not as_json:
             _show_difference(old, new, as_json=False)
-            print_preview(preview, "For every courier, use the desk's Policy tab or the PreviewPolicy method.")
+            hint = "For every courier, use the desk's Policy tab or the PreviewPolicy method."
+            print_preview(preview, hint, get_policy_time_zone(old), partial(_fetch_name, client))
         if dry_run:
             return
         if preview.couriers and not (yes or as_json) and sys.stdin.isatty() and not typer.confirm("Publish it?"):
@@ -197,6 +200,12 @@ def _fetch_preview(server: RunningServer, policy: policy_pb.Policy) -> PolicyPre
             typer.echo(f"Warning: the preview failed: {error.message}", err=True)
             return PolicyPreview()
     return preview
+
+
+def _fetch_name(client: OperatorClient, courier_id: str) -> str:
+    """Return a courier's display name, or their ID if they have none."""
+    name: str = client.call(GetProfileRequest(person_id=courier_id)).profile.display_name
+    return name or courier_id
 
 
 def _compute_file_id(path: Path) -> str:
