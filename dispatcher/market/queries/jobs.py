@@ -58,16 +58,16 @@ def job(market: Market, job_id: str) -> job_pb.Job:
     return market.state.job(job_id)
 
 
-def cancellation_fee(market: Market, job_id: str, now_us: int) -> int:
-    """Return what the client would pay to cancel a job now, in minor units, based on a dry run of the cancellation."""
+def cancellation_fee(market: Market, job_id: str, now_us: int) -> int | None:
+    """Return what the client would pay to cancel a job now, in minor units, or None if they cannot cancel it."""
     job = market.state.jobs.get(job_id)
     if job is None:
-        return 0
+        return None
 
     try:
         events = market.decide(Command(CancelJobRequest(client_id=job.client_id, job_id=job_id)), now_us)
     except WrongState:
-        return 0
+        return None
 
     legs: list[types_pb.Posting] = []
     for event in events:

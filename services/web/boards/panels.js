@@ -84,7 +84,7 @@ export function createPanel(panel, measures) {
 
   const covered = el("span", { class: "quiet" });
   const chart = el("div", { class: "chart", id: `panel-${++panels}`, role: "img", hidden: true });
-  const content = el("div");
+  const content = el("div", {}, el("p", { class: "quiet" }, gettext("Loading…")));
   const summary = el("summary", {}, el("h3", {}, title), covered);
   const heading = el("details", {}, summary, el("p", { class: "quiet" }, translate(panel.text)));
 

@@ -61,7 +61,7 @@ export class JobEdit {
   constructor(job) {
     this.job = job;
     this.waive = el("input", { type: "checkbox" });
-    this.reason = el("input", { maxlength: 400, value: gettext("The client asked for it") });
+    this.reason = el("input", { maxlength: 400 });
     this.element = el(
       "div",
       { class: "stack", hidden: job.clientId === viewerId() },

@@ -200,6 +200,8 @@ async function searchClients(text, signal) {
   const { profiles = [] } = await ask("PeopleService/ListProfiles", { role: "client", text, pageSize: 6 }, signal);
   const known = profiles.map((value) => ({ title: value.displayName || value.personId, detail: value.phone, value }));
   if (!text) return known.length ? known : gettext("Type the name of your first client.");
+  const isKnown = known.some(({ title }) => title.localeCompare(text.trim(), undefined, { sensitivity: "base" }) === 0);
+  if (isKnown) return known;
   return [...known, { title: gettext("New client: {name}", { name: text }), value: { displayName: text } }];
 }
 

@@ -293,17 +293,24 @@ function proofImage(jobId, sha256) {
 async function confirmCancel({ jobId, number }) {
   const error = errorLine();
   const id = requestId();
-  const loadFee = async () => feeSentence(await ask("JobService/GetJob", { jobId, withCancellationFee: true }));
-  const fee = el("p", {}, await loadFee());
+  const fee = el("p");
+  async function showFee() {
+    const response = await ask("JobService/GetJob", { jobId, withCancellationFee: true });
+    fee.textContent = feeSentence(response);
+    confirm.hidden = Boolean(response.cannotCancel);
+  }
   const cancel = attempting(error, async () => {
     const shown = fee.textContent;
-    fee.textContent = await loadFee();
+    await showFee();
+    if (confirm.hidden) return;
     if (fee.textContent !== shown) throw new Error(gettext("The fee has changed. Please confirm again."));
     await ask("JobService/CancelJob", { requestId: id, clientId, jobId });
     await load();
     for (const open of document.querySelectorAll("dialog")) open.close();
     toast(gettext("Job #{number} is cancelled.", { number }));
   });
+  const confirm = button(gettext("Cancel the order"), cancel, { class: "danger" });
+  await showFee();
   const dialog = openDialog(
     gettext("Cancel job #{number}?", { number }),
     [
@@ -313,7 +320,7 @@ async function confirmCancel({ jobId, number }) {
         "div",
         { class: "buttons end" },
         button(gettext("Keep it"), () => dialog.close(), { autofocus: true }),
-        button(gettext("Cancel the order"), cancel, { class: "danger" }),
+        confirm,
       ),
     ],
     "narrow",

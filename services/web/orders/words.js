@@ -66,10 +66,12 @@ export const priceLabel = ({ kind, hasAgreedFare }, policy) =>
   kind === RIDE && !hasAgreedFare && policy.payments?.taximeter ? gettext("Estimated price") : gettext("Price");
 
 /**
- * Return a sentence stating the cancellation fee that the server calculated.
+ * Return a sentence stating whether the job can be cancelled, and at what cost.
  * @param {api.GetJobResponse} response
  */
-export const feeSentence = ({ job, cancellationFeeMinorUnits: fee }) =>
-  fee
+export const feeSentence = ({ job, cancellationFeeMinorUnits: fee, cannotCancel }) => {
+  if (cannotCancel) return gettext("This job can no longer be cancelled.");
+  return fee
     ? gettext("Cancelling now costs {amount}.", { amount: money(fee, currencyOf(job.fare.total)) })
     : gettext("Cancelling now is free.");
+};

@@ -6,6 +6,8 @@ import { gettext } from "/assets/shared/language.js";
 import { drawLabels, STREETS, streetLayers, streetSource } from "/assets/shared/streets.js";
 
 const NEAR_ZOOM = 15.5;
+// At this zoom level, a phone shows an area a few kilometres wide.
+const ZONES_ZOOM = 12;
 // The minimum distance between pin centres after overlapping pins are spread out, in pixels.
 const PIN_SPACING = 32;
 const GOLDEN_ANGLE = Math.PI * (3 - Math.sqrt(5));
@@ -236,9 +238,10 @@ export class StreetMap {
     return leaders;
   }
 
-  /** Fit the view to ``positions``. */
-  fit(positions, padding = 48) {
-    this.#show(extentOf([positions.map(coordinates)]), padding);
+  /** Fit the view to ``positions``. With ``keepsContext``, a map without streets stays zoomed out to show its zones. */
+  fit(positions, padding = 48, keepsContext = false) {
+    const maxZoom = keepsContext && !this.#base.tiles ? ZONES_ZOOM : NEAR_ZOOM;
+    this.#show(extentOf([positions.map(coordinates)]), padding, maxZoom);
   }
 
   /** Fit the view to the zones, or to the whole base map if there are no zones. */
@@ -246,8 +249,8 @@ export class StreetMap {
     this.#show(extentOf(this.#zones.features.flatMap(({ geometry }) => ringsOf(geometry))) ?? this.#base.bounds, 16);
   }
 
-  #show(extent, padding) {
-    if (extent) this.resized().fitBounds(extent, { padding, maxZoom: NEAR_ZOOM, duration: 0 });
+  #show(extent, padding, maxZoom = NEAR_ZOOM) {
+    if (extent) this.resized().fitBounds(extent, { padding, maxZoom, duration: 0 });
   }
 
   /** Run ``clicked(position)`` for each click on the map. */

@@ -169,6 +169,7 @@ async function showMap({ kind, pickup, dropoff, courier }) {
     (await map)?.fit(
       pins.map(({ position }) => position),
       72,
+      true,
     );
 }
 

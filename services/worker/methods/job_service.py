@@ -123,9 +123,11 @@ class JobService:
         response = job_service_pb.GetJobResponse(job=job)
         if call.request.with_cancellation_fee:
             call.authorize(job.client_id)
-            response.cancellation_fee_minor_units = await self._runtime.read(
+            fee = await self._runtime.read(
                 lambda market: queries.cancellation_fee(market, job.job_id, self._runtime.clock.now())
             )
+            response.cancellation_fee_minor_units = fee or 0
+            response.cannot_cancel = fee is None
         return response
 
     async def get_job_route(self, call: Call[job_service_pb.GetJobRouteRequest]) -> job_service_pb.GetJobRouteResponse:

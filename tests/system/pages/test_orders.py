@@ -138,6 +138,23 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
     await expect(page.locator("#ended")).to_contain_text("cancelled")
 
 
+async def test_the_dialog_says_when_a_job_can_no_longer_be_cancelled(visit: Visit) -> None:
+    page = visit.page
+    pickup, dropoff = to_place(beside(ALDOSA, 0.2, 1)), to_place("Carrer Major 7a")
+    spec = job_pb.JobSpec(kind=types_pb.JOB_KIND_DELIVERY, pickup=pickup, dropoff=dropoff)
+    job = (await visit.operator.call(PlaceJobRequest(client_id="late-shop", spec=spec))).job
+    await visit.sign_in("client", "late-shop")
+    await visit.press(f"#{job.number}")
+    await visit.press("Cancel the order")
+    dialog = page.get_by_role("dialog", name="Cancel job")
+    await expect(dialog).to_contain_text("Cancelling now is free.")
+
+    await visit.operator.intervene("INTERVENTION_KIND_CANCEL_JOB", "closed", job_ids=[job.job_id])
+    await dialog.get_by_role("button", name="Cancel the order").click()
+    await expect(dialog).to_contain_text("This job can no longer be cancelled.")
+    await expect(dialog.get_by_role("button", name="Cancel the order")).to_be_hidden()
+
+
 async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again(visit: Visit) -> None:
     page = visit.page
     content = "Réf;Adresse;Couleur;Dû;Poids\nA;Carrer Major 7;;4,5;1250 g\nB;Carrer Major 5;\nC;Xyzzy;".encode("cp1252")
@@ -305,6 +322,9 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
 
     await visit.sign_in("operator", "ola")
     await visit.press("New order")
+    await page.get_by_role("combobox", name="Client").fill("old mill")
+    await expect(page.get_by_role("option", name="Old Mill")).to_have_count(1)
+    await expect(page.get_by_role("option", name="New client")).to_have_count(0)
     await visit.choose("Client", "old", "Old Mill")
     await expect(page.get_by_role("combobox", name="Pickup")).to_have_value("42.50000, 1.50000")
 
@@ -360,6 +380,7 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
         await expect(page.get_by_role("button", name="New order").first).to_be_visible()
         await page.goto(f"{page.url.partition('?')[0]}?job={job.job_id}")
         await act(page, "Edit")
+        await expect(page.get_by_label("Reason", exact=True)).to_have_value("")
     await expect(page.get_by_label("Cash to collect")).to_have_value("30.00")
     await page.get_by_label("Cash to collect").fill("5")
     await visit.choose("Drop-off", "Carrer Major 5, Aldosa", "Carrer Major 5")

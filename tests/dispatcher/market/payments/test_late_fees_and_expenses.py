@@ -63,7 +63,7 @@ def test_a_late_cancellation_compensates_the_courier_and_only_a_human_adds_the_p
     if command is BY_CLIENT:
         assert queries.cancellation_fee(harness.market, "job", harness.now) == charged
     harness.do(command)
-    assert queries.cancellation_fee(harness.market, "job", harness.now) == 0
+    assert queries.cancellation_fee(harness.market, "job", harness.now) is None
     money = harness.job().money
     assert (*harness.balances(), harness.held()) == (paid, charged, held)
     assert (money.pay_minor_units, money.fare_minor_units, money.held_minor_units) == (paid, charged, held)
