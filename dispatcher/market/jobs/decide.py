@@ -155,7 +155,7 @@ def _accept_quote(state: MarketState, request: PlaceJobRequest, context: Context
     """Place a quoted job at its quoted price and promised time, provided that the market can still accept it."""
     now_us = context.now_us
     if request.quote_id not in state.jobs:
-        raise NotFound("job", request.quote_id, f"quote {request.quote_id!r} was not found: request a new one")
+        raise NotFound("job", request.quote_id, f"quote {request.quote_id!r} was not found: request a new quote")
 
     quoted_job = get_client_job(state, request.quote_id, request.client_id)
     next_state(lifecycle.without_offer(quoted_job), Step.PLACE)

@@ -341,7 +341,7 @@ def test_only_the_client_can_tip_and_the_courier_gets_all_of_it() -> None:
     late = harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50), past=past))[0]
     assert late.tip_added.job.money.tip_minor_units == 350
     harness.wait(15 * 86_400)
-    with pytest.raises(WrongState, match="over"):
+    with pytest.raises(WrongState, match="too late"):
         harness.do(Command(AddTipRequest(client_id="ann", job_id="job", minor_units=50), past=past))
 
 

@@ -170,7 +170,7 @@ def test_a_reward_without_a_value_is_refused_with_advice(reward: str, advice: st
         ({"service_rate": np.nan}, 8, "finite weight"),
         ({"service_rate": "1"}, 8, "finite weight"),
         ({1: 1}, 8, "finite weight"),
-        ("service_rate", 2.5, "whole numbers"),
+        ("service_rate", 2.5, "positive integers"),
     ],
 )
 def test_a_wrong_argument_is_refused_by_name(reward, jobs, message: str) -> None:

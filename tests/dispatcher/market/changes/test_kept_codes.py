@@ -73,6 +73,6 @@ def test_the_courier_completes_a_stop_with_the_code_from_before_the_change() -> 
     a, b, c = codes(harness)
     harness.progress("COMPLETED", stop=1, code=a)
     assert change(harness, C) == ["", c]
-    with pytest.raises(WrongState, match="not the stop 3 code"):
+    with pytest.raises(WrongState, match="incorrect stop 3 code"):
         harness.progress("COMPLETED", stop=3, code=b)
     harness.progress("COMPLETED", stop=3, code=c)

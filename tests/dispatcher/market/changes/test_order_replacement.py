@@ -118,7 +118,7 @@ def test_a_shop_can_neither_waive_the_fare_nor_accept_the_quote_of_an_operator()
     with pytest.raises(InvalidField, match="operator"):
         quote(harness, **fields)
     harness.do(Command(QuoteChangeRequest(client_id="ann", job_id="job", **fields), role="operator"))
-    with pytest.raises(WrongState, match="somebody else"):
+    with pytest.raises(WrongState, match="someone else"):
         accept(harness, harness.job().change)
 
 

@@ -74,7 +74,7 @@ def test_the_courier_can_add_a_few_files_between_pickup_and_end() -> None:
     assert (add(harness), add(harness)) == (1, 0), "the same file again changes nothing"
     for number in range(1, MAX_PROOFS):
         add(harness, sha256=f"{number:064x}")
-    with pytest.raises(WrongState, match="at most"):
+    with pytest.raises(WrongState, match="cannot add more files"):
         add(harness, sha256="ff" * 32)
     harness.progress("COMPLETED")
     with pytest.raises(WrongState, match="is completed"):

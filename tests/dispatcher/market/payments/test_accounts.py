@@ -213,7 +213,7 @@ def test_netting_lowers_both_accounts_by_at_most_the_smaller_one() -> None:
     harness = with_cash(9000)
     pay = harness.job().money.pay_minor_units
     before = balances(harness)
-    with pytest.raises(InvalidField, match=rf"at most \${pay / 100:.2f}:"):
+    with pytest.raises(InvalidField, match=rf"at most \${pay / 100:.2f},"):
         hand_in(harness, minor_units=pay + 1, net=True)
     with pytest.raises(InvalidField, match="choose one"):
         hand_in(harness, net=True, release=True)

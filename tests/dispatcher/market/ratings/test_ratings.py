@@ -80,7 +80,7 @@ def test_each_side_rates_once_within_the_window_and_only_their_own_completed_job
         rate(harness, 5, job_id="nobodys")
     late = served()
     late.wait(8 * 86_400)
-    with pytest.raises(WrongState, match="over"):
+    with pytest.raises(WrongState, match="too late"):
         rate(late, 5)
 
 
@@ -100,7 +100,7 @@ def test_a_job_that_is_only_in_the_tables_can_be_rated_once() -> None:
         harness.do(Command(given, past=commands.PastJob(job=job)))
 
     reply = rating_pb.RateJobRequest(job_id="job", rater=COURIER, rater_id="bo", stars=4)
-    for was_hidden, side, error in ((False, COURIER, "already"), (True, CLIENT, "over")):
+    for was_hidden, side, error in ((False, COURIER, "already"), (True, CLIENT, "too late")):
         with pytest.raises(WrongState, match=error):
             harness.do(Command(reply, past=commands.PastJob(job=job, rated=((side, was_hidden),))))
     harness.do(Command(reply, past=commands.PastJob(job=job)))

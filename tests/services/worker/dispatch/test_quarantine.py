@@ -103,7 +103,7 @@ def test_every_kind_of_item_has_a_sentence() -> None:
     for incident in wall.quarantine.incidents.values():
         subject, sentence = incident.describe(harness.market)
         assert subject == "x"
-        assert sentence.endswith(f"incident {incident.incident_id}.")
+        assert sentence.endswith(f"incident {incident.incident_id} in the server log.")
 
 
 # Commands of the market itself.

@@ -26,5 +26,5 @@ def test_a_selection_with_more_couriers_than_a_call_takes_pays_nobody(monkeypatc
     request = InterveneRequest(kind="INTERVENTION_KIND_ADJUST_PAY", selection=JobSelection(text="job"))
     assert sorted(interventions.select_items(harness.market, request)) == couriers
     monkeypatch.setattr(interventions, "MAX_ITEMS", 2)
-    with pytest.raises(InvalidField, match="has 3 couriers"):
+    with pytest.raises(InvalidField, match="matches 3 couriers"):
         interventions.select_items(harness.market, request)

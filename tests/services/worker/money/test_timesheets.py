@@ -107,7 +107,7 @@ async def test_the_desk_lists_a_quiet_shift_until_it_is_confirmed_and_the_file_h
         await here.market.pass_(HOUR)
         assert await list_problems() == []
         await here.market.pass_(HOUR)
-        assert "no sign of work" in "".join(await list_problems())
+        assert "inactive for hours" in "".join(await list_problems())
 
         await here.do(Command(SetBreakRequest(courier_id="bo", on_break=False)))
         await here.do(Command(GoOfflineRequest(courier_id="bo")))
