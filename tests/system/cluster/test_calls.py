@@ -140,7 +140,7 @@ async def test_a_device_works_on_every_edge_until_a_sign_out_on_one_ends_all_its
         link = (await operator.invite("ivy", ["courier", "client", "reviewer"])).link
         token = (await (await http.post("/session/token", data=link)).json())["token"]
         again = await http.post(f"http://127.0.0.1:{first.http_port}/session/token", data=link)
-        assert (again.status, "already used" in await again.text()) == (401, True)
+        assert (again.status, "used before" in await again.text()) == (401, True)
         metadata = bearer(token)
         jobs = job_rpc.JobServiceStub(channel)
         job_id = (await jobs.PlaceJob(place_request("ivy", (5.0, 5.0)), metadata=metadata)).job.job_id

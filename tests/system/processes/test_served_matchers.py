@@ -126,7 +126,7 @@ async def test_a_policy_cannot_name_a_matcher_that_the_server_does_not_list(chan
 
 async def test_a_server_does_not_start_with_a_matcher_that_it_cannot_import() -> None:
     folder = make_data_directory()
-    with pytest.raises(ServerFailed, match="the matcher lacking:match: no module lacking is installed"):
+    with pytest.raises(ServerFailed, match="the matcher lacking:match: module lacking is not installed"):
         await ServerProcess("--matchers", "lacking:match", data_dir=folder, output=folder / "server.log").start()
     assert "Traceback" not in (folder / "server.log").read_text("utf-8")
     shutil.rmtree(folder)

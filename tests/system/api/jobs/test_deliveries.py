@@ -66,7 +66,7 @@ async def test_a_job_cannot_contain_texts_without_end(jobs, name, island) -> Non
     items = [job_pb.Item(title="x" * 120, reference="y" * 64)] * 50
     request = place_request(name, island, content=job_pb.JobContent(items=[*items]))
     request.spec.content.pickup.instructions = "z" * 1000
-    assert "spec.content: has 10,4" in await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
+    assert "spec.content: is 10,4" in await refused(jobs.PlaceJob(request), grpc.StatusCode.INVALID_ARGUMENT)
     del request.spec.content.items[40:]
     assert content_of((await jobs.PlaceJob(request)).job) == request.spec.content
 
@@ -87,7 +87,7 @@ async def test_the_client_gives_the_courier_a_code_for_the_pickup(jobs, couriers
     assert "requires the pickup code" in (await bo.refused(progress=picked_up)).message
     picked_up.code = f"{(int(code) + 1) % 10**6:06d}"
     for _ in range(5):
-        assert "not the pickup code" in (await bo.refused(progress=picked_up)).message
+        assert "incorrect pickup code" in (await bo.refused(progress=picked_up)).message
 
     picked_up.code = code
     late = await bo.refused(progress=picked_up)
