@@ -49,11 +49,12 @@ def list_bookings(state: MarketState, now_us: int, left_out: Collection[str]) ->
     return {
         job_id: row
         for job_id, row in rows.items()
-        if job_id not in left_out and _is_booked(state, state.jobs[job_id], row, now_us)
+        if job_id not in left_out and belongs_to_plan(state, state.jobs[job_id], row, now_us)
     }
 
 
-def _is_booked(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us: int) -> bool:
+def belongs_to_plan(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us: int) -> bool:
+    """Return whether the booking plan, rather than the urgent solver, assigns a queued or scheduled job."""
     if job.state == lifecycle.SCHEDULED and not state.may_queue(job):
         return job.reservation.state == CONFIRMED
     if job.goods == PARCEL:

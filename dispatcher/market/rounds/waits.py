@@ -12,7 +12,7 @@ from dispatcher.languages import N_, Language
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import NEVER, format_stop_name
 from dispatcher.market.rounds.assigned import iter_open_proposals
-from dispatcher.market.rounds.bookings import list_bookings
+from dispatcher.market.rounds.bookings import belongs_to_plan
 from dispatcher.market.rounds.filter_counts import count_removed_by_filter, to_filter_counts
 from dispatcher.market.rounds.problem import (
     build_problem,
@@ -74,7 +74,7 @@ def explain_wait(
     if numbers.size:
         rows = {job_id: state.build_job_row(job_id)}
         problem = build_problem(state, numbers, sharing, positions, now_us, rows)
-        if job_id in list_bookings(state, now_us, ()):
+        if belongs_to_plan(state, job, rows[job_id], now_us):
             problem = replace(problem, max_reach_s=problem.widest_reach_s)
         else:
             problem = replace(problem, reach_fraction=compute_reach_fraction(state, rows, numbers, now_us))
