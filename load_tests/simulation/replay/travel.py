@@ -155,7 +155,7 @@ def find_unfitted_hours(training: Trace, trace: Trace) -> list[str]:
 
 
 def has_default_speed(travel: TravelTime) -> bool:
-    """Return whether a travel model fell back to the default city speed for lack of recorded trips."""
+    """Return whether a travel model fell back to the default city speed because too few trips were recorded."""
     line = travel.without_route if isinstance(travel, SimulatedRoads) else travel
     return isinstance(line, StraightLine) and line.speeds_mps == (SPEED_MPS,)
 

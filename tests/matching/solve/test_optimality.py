@@ -54,7 +54,8 @@ def test_a_large_round_gets_the_least_cost_and_prices_that_prove_it() -> None:
     prepared = prepare(generate_ride_round(1, 1_000, 1_500, 20))
     candidates = prepared.candidates
     choice = prepared.choice
-    job, courier, cost, unmatched = graph = candidates.job, candidates.courier, candidates.cost, prepared.unmatched
-    least = unmatched.copy()
-    np.minimum.at(least, job, cost + choice.price[courier])
+    graph = candidates.job, candidates.courier, candidates.cost, prepared.unmatched
+
+    least = prepared.unmatched.copy()
+    np.minimum.at(least, candidates.job, candidates.cost + choice.price[candidates.courier])
     assert total_cost(graph, choice.edge_of) == least.sum() - choice.price.sum()
