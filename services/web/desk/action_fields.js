@@ -59,7 +59,7 @@ export function refund() {
   const amount = el("input", AMOUNT);
   return {
     controls: [field(amountLabel(), amount, gettext("Empty: everything that the client has paid."))],
-    values: () => ({ refundMinorUnits: minorUnitsOf(amount.value) }),
+    values: () => (amount.value.trim() ? { refundMinorUnits: minorUnitsOf(amount.value) } : {}),
   };
 }
 

@@ -291,7 +291,7 @@ class MarketModel(DoorRules, SeriesRules):
         courier = more.pop("courier_id")
         self._try(intervention("adjust_pay", courier, adjustment={"minor_units": amount, **more}, **BY_OPERATOR))
 
-    @rule(job=jobs, amount=st.sampled_from([0, 1, 500]))
+    @rule(job=jobs, amount=st.sampled_from([None, 1, 500]))
     def operator_refunds(self, job, amount):
         self._try(intervention("refund", job, refund_minor_units=amount, **BY_OPERATOR))
 

@@ -165,6 +165,19 @@ async def test_a_refund_returns_a_job_that_has_left_the_memory_and_a_refusal_nam
         assert (result.error_field, result.HasField("job")) == ("refund_minor_units", False)
 
 
+async def test_a_refund_of_zero_is_rejected_instead_of_refunding_everything(served) -> None:
+    async with served as market:
+        bo, job_id = await accepted(market)
+        bo.cut()
+        await intervene(market.operations, "COMPLETE_JOB", job_id)
+
+        with pytest.raises(grpc.aio.AioRpcError, match="refund_minor_units"):
+            await intervene(market.operations, "REFUND", job_id, refund_minor_units=0)
+
+        money = (await intervene(market.operations, "REFUND", job_id)).job.money
+        assert money.refunded_minor_units == money.fare_minor_units > 0
+
+
 async def test_an_expired_job_is_queued_again_or_scheduled_after_a_delay(served) -> None:
     async with served as market:
 
