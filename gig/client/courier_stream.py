@@ -107,8 +107,7 @@ class CourierStream:
     def send(self, message: Message) -> Entry:
         """Send a message as soon as the connection allows. Raises LimitReached if the outbox is full."""
         entry = self.outbox.add(message)
-        is_positions = isinstance(message, courier_pb.ConnectRequest) and message.HasField("locations")
-        if not self.is_connected and not is_positions:
+        if not self.is_connected and self.outbox.has_reports:
             self._is_urgent.set()
         self._write_soon()
         return entry
@@ -153,7 +152,7 @@ class CourierStream:
 
             self._handler.on_disconnect(error)
             await self._connection.wait_after(error, attempts, metadata)
-            if not was_connected and self._reconnect_window_s:
+            if not was_connected and self._reconnect_window_s and not self.outbox.has_reports:
                 await self._wait_for_turn()
 
     async def _wait_for_turn(self) -> None:

@@ -110,6 +110,11 @@ class Outbox:
         return len(self._entries)
 
     @property
+    def has_reports(self) -> bool:
+        """Whether anything other than location batches is queued."""
+        return any(entry.subject != _POSITIONS for entry in self._entries.values())
+
+    @property
     def unsent(self) -> int:
         """The number of messages not yet written to the current stream."""
         return len(self._entries) - len(self._numbered) + len(self._resend_queue)

@@ -124,6 +124,26 @@ async def test_a_large_fleet_reconnects_gradually_with_busy_couriers_first(
     await next_of(events, Welcome)
 
 
+async def test_a_report_queued_just_before_an_outage_skips_the_reconnect_window(wire, courier, monkeypatch) -> None:
+    monkeypatch.setattr(backpressure, "RECONNECTS_PER_S", 0.001)
+    monkeypatch.setattr(courier_stream, "uniform", lambda _low, _high: 1e6)
+    events = courier.events()
+    await courier.go_online(HERE)
+    await courier.flush()
+    wire.drop()
+    await next_of(events, Disconnected)
+    await next_of(events, Welcome)
+
+    wire.cut = True
+    wire.drop()
+    await courier.go_offline()  # The app has not noticed the outage yet.
+    await next_of(events, Disconnected)
+    await next_of(events, Disconnected)  # The window applies from the first failed attempt.
+    wire.heal()
+
+    await next_of(events, Welcome)
+
+
 async def test_steps_without_a_connection_count_from_when_they_happened(market, wire, rider, courier) -> None:
     events = courier.events()
     job = await accepted_job(market, rider, courier, events)
