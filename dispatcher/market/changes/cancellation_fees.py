@@ -36,7 +36,8 @@ def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> canc
     delay_us = estimate_pickup_delay_us(state, job, now_us)
     finding = cancellation.judge_client_cancellation(job, pickup_eta_us, policy.jobs, now_us, booked_us, delay_us)
     finding = limit_free_cancellations(state, job, finding, now_us)
-    return replace(finding, came_no_nearer=came_no_nearer(state, job, delay_us, now_us))
+    is_unpaid = came_no_nearer(state, job, delay_us, now_us) and not state.is_hourly(job.courier_id)
+    return replace(finding, came_no_nearer=is_unpaid)
 
 
 def build_cancellation_postings(

@@ -23,8 +23,10 @@ FEE = 500
 COMPENSATION = 300
 
 
-def market(*, shares: bool = False, free_cancellations: int = 3) -> PhoneBench:
+def market(*, shares: bool = False, free_cancellations: int = 3, wage: int = 0) -> PhoneBench:
     chosen = policy.load("plain")
+    if wage:
+        chosen.employment.hourly_wage = wage
     chosen.travel.straight_line.circuity = 1.0
     chosen.client_limits.free_cancellations = free_cancellations
     del chosen.cancellations[:], chosen.pays[:]
@@ -115,6 +117,17 @@ def test_the_fee_follows_the_live_eta_and_the_pay_follows_the_approach(
     (cancelled,) = [event.job_cancelled for event in bench.log if event.HasField("job_cancelled")]
     assert ("no nearer" in decision_of(bench, cancelled.decision_id, "bo").sentence) == (not pay)
     bench.check_replays()
+
+
+def test_an_employee_who_came_no_nearer_is_not_told_that_they_are_unpaid() -> None:
+    bench = market(wage=1500)
+    bench.accept(pickup=north(2500), dropoff=north(9000))
+    bench.drive(HERE, 200)
+
+    cancel(bench)
+
+    (cancelled,) = [event.job_cancelled for event in bench.log if event.HasField("job_cancelled")]
+    assert (cancelled.courier_id, cancelled.came_no_nearer) == ("bo", False)
 
 
 @given(st.lists(st.integers(-600, 600), min_size=1, max_size=14))
