@@ -116,7 +116,8 @@ def _is_table(path: Path) -> bool:
 
     if (sidecar := layout_path(path)).exists():
         with wrap_settings_errors(sidecar):
-            return "request_time" not in names and "request_time" not in sidecar.read_text("utf-8-sig")
+            layout = sidecar.read_text("utf-8-sig")
+        return "make_time" in layout or ("request_time" not in names and "request_time" not in layout)
     if has_pay(names) and "request_time" not in names:
         return True
     return not any(trace_format.recognises(path) for trace_format in FORMATS)

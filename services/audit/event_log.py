@@ -233,7 +233,7 @@ def _describe_trip(job: job_pb.Job) -> Row:
         "job_id": job.job_id,
         "make_time": pickup_us,
         "pay_minor_units": job.money.pay_minor_units,
-        "fare_minor_units": job.money.fare_minor_units,
+        "fare_minor_units": job.money.fare_minor_units - job.money.tax_minor_units,
         "tip_minor_units": job.money.tip_minor_units,
         "trip_distance_metres": job.trip_distance_metres,
         "trip_duration_s": (timestamp_us(job.end_time) - pickup_us) / SECOND,

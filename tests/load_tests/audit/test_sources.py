@@ -93,6 +93,22 @@ def test_a_layout_maps_column_names_and_units(name: str, tmp_path: Path) -> None
     assert result.notes == ["Columns of offers that were not used: car."]
 
 
+def test_a_table_of_trips_may_call_its_time_column_request_time(tmp_path: Path) -> None:
+    (tmp_path / "trips.csv").write_text("request_time,earned\n2026-03-04T18:30Z,12.50\n")
+    (tmp_path / "trips.layout.toml").write_text('columns = {make_time = "request_time", pay = "earned"}')
+
+    assert research.audit(tmp_path / "trips.csv").description.overall["pay_per_trip"] == 1250
+
+
+def test_the_audit_and_the_replay_agree_on_the_take_rate_of_fares_with_tax() -> None:
+    trace = research.generate_trace(20, 6, hours=(12, 13))
+    results = research.replay(trace, "plain", behaviour="fixed", window="..", audit=True)
+
+    (audit,) = results.audits.values()
+    replayed = results.summary.filter(measure="Take rate: all")["mean"].item()
+    assert audit.description.overall["take_rate"] == pytest.approx(replayed, abs=0.001)
+
+
 COLUMNS = simulate(count=1)[0].columns
 CELLS = st.sampled_from(["", "0", "soon", "-1", "inf", "NaN", "1e300", "1e9", "12,50", "0001-01-01"])
 
