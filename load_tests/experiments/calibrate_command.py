@@ -169,7 +169,7 @@ def calibrate(
         training_trace = select_days(trace, training_days, zone) if held_out_days else trace
         behaviour_model = choose_behaviour(training_trace, behaviour)
         has_waits = extract_recorded_quantities(training_trace)[WAIT].size >= MIN_SAMPLES
-        if behaviour is None and has_waits and behaviour_model.name in ("lively", "taxi"):
+        if fit and behaviour is None and has_waits and behaviour_model.name in ("lively", "taxi"):
             behaviour_model = build_recorded_behaviour(training_trace)
 
         experiment = Experiment(

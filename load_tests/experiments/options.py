@@ -21,7 +21,7 @@ BehaviourName = Annotated[
     typer.Option(
         "--behaviour",
         help="Behaviour model: a preset (fixed, lively, recorded, taxi, uncertain, withheld) or a TOML file. Append "
-        "+reactions, as in lively+reactions, to make people respond to prices and pay.",
+        "+reactions, as in lively+reactions, to make people respond to prices and pay, or +tips to add tips.",
         show_default="fitted if the trace has offers, otherwise the preset for its format",
     ),
 ]

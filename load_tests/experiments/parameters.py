@@ -39,7 +39,7 @@ class Parameter:
     def to_policy_value(self, number: float) -> Any:
         """Convert a number drawn from the range to the notation used in policy files."""
         value = round(number) if self.whole else round(number, 4)
-        return f"{value:g}s" if self.unit else value
+        return f"{value:.15g}s" if self.unit else value
 
 
 def parse_parameter(text: str) -> Parameter:

@@ -246,6 +246,10 @@ def test_a_sweep_reports_the_earnings_of_a_few_couriers(tmp_path: Path) -> None:
     assert 0 < low["hourly"] < high["hourly"]
 
 
+def test_a_sweep_can_draw_durations_of_several_weeks() -> None:
+    assert parse_parameter("jobs.tip_window=600s..1209600s").to_policy_value(1_209_600.0) == "1209600s"
+
+
 def test_a_sweep_names_its_plug_ins(tmp_path: Path) -> None:
     write_day(generate_day(10, 3, seed=5, hours=(12, 13)), tmp_path / "day")
     command = ["sweep", str(tmp_path / "day"), "--vary", "matching.batch_window=2s,9s", "--out", str(tmp_path / "a")]
