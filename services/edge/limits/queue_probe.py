@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import weakref
+from pathlib import Path
 from shutil import rmtree
 from tempfile import mkdtemp
 from time import monotonic
@@ -30,7 +31,8 @@ class QueueProbe:
 
     def __init__(self, limits: Limits, registry: CollectorRegistry) -> None:
         self._limits = limits
-        folder = mkdtemp(prefix="gig-probe-")
+        # Socket paths are limited to about 100 bytes, which a custom TMPDIR can exceed.
+        folder = mkdtemp(prefix="gig-probe-", dir="/tmp" if Path("/tmp").is_dir() else None)
         # A finaliser ensures cleanup even if the server fails to start and the probe never runs.
         self._remove_folder = weakref.finalize(self, rmtree, folder, ignore_errors=True)
         self.address = f"unix:{folder}/grpc"

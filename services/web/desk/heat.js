@@ -26,11 +26,12 @@ export function heatOf({ cells, surge }, shapes, heat) {
   const most = Math.max(0, ...values.map(([, value]) => value));
   const drawn = values.filter(([cell, value]) => value && shapes[cell]);
   const area = ([cell, value]) => feature("Polygon", [shapes[cell]], { cell, strength: Math.sqrt(value / most) });
-  return [drawn.map(area), legendOf(heat, most)];
+  const peakPercent = surge.length ? Math.max(...surge.map(([, percent]) => percent)) : 100;
+  return [drawn.map(area), legendOf(heat, heat === "surge" ? peakPercent : most)];
 }
 
 function legendOf(heat, most) {
-  if (heat === "surge") return gettext("up to {factor} × the price", { factor: number(1 + most / 100) });
+  if (heat === "surge") return gettext("up to {factor} × the price", { factor: number(most / 100) });
   if (heat === "jobs") return gettext("up to {count} jobs before their pickup in a cell", { count: number(most) });
   return gettext("up to {count} couriers in a cell", { count: number(most) });
 }
