@@ -112,7 +112,6 @@ def describe(source: TraceSource, zones: Box | None = None) -> dict[str, Any]:
     """
     kinds = Counter[str]()
     hours = np.zeros(24, np.int64)
-    days = Counter[str]()
     first = None
     last = None
     box = np.array([np.inf, np.inf, -np.inf, -np.inf])
@@ -135,7 +134,6 @@ def describe(source: TraceSource, zones: Box | None = None) -> dict[str, Any]:
 
         request_times = table["request_time"]
         hours += np.bincount(pc.hour(request_times).to_numpy(), minlength=24)
-        days.update(_count_values(pc.strftime(request_times, format="%Y-%m-%d")))
         earliest = pc.min(request_times).as_py()
         latest = pc.max(request_times).as_py()
         first = earliest if first is None else min(first, earliest)
@@ -176,7 +174,6 @@ def describe(source: TraceSource, zones: Box | None = None) -> dict[str, Any]:
         "warnings": warnings,
         "from": first.isoformat() if first else None,
         "until": last.isoformat() if last else None,
-        "days": len(days),
         "kinds": dict(kinds),
         "recorded_states": dict(states),
         "by_hour_utc": hours.tolist(),

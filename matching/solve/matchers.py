@@ -93,7 +93,7 @@ class MatchingProblem:
 
     @cached_property
     def unmatched_s(self) -> Floats:
-        return _make_read_only(self._prepared.unmatched / PER_SECOND)
+        return _make_read_only(self._prepared.choice.cost_without_edge / PER_SECOND)
 
     @cached_property
     def pickup_s(self) -> Floats:
@@ -149,9 +149,9 @@ def best_routes(
     """
     prepared = problem._prepared
     cost = _parse_costs("edge_cost_s", edge_cost_s, prepared.candidates.cost)
-    unmatched = _parse_costs("unmatched_s", unmatched_s, prepared.unmatched)
+    unmatched = _parse_costs("unmatched_s", unmatched_s, prepared.choice.cost_without_edge)
 
-    if np.array_equal(cost, prepared.candidates.cost) and np.array_equal(unmatched, prepared.unmatched):
+    if np.array_equal(cost, prepared.candidates.cost) and np.array_equal(unmatched, prepared.choice.cost_without_edge):
         problem._built_in = prepared.choice
         return _to_routes(prepared.candidates, problem._built_in)
 
@@ -223,7 +223,7 @@ def to_assignment(problem: MatchingProblem, matches: Matches) -> Assignment:
     # Explanations show dual prices, which only the built-in solution has, so reuse it if the result is unchanged.
     choice = problem._built_in
     if new_routes or choice is None or not np.array_equal([choice.edge_of, choice.planned], [edge_of, planned]):
-        choice = Choice.without_prices(edge_of, planned, prepared.unmatched, courier_count)
+        choice = Choice.without_prices(edge_of, planned, prepared.choice.cost_without_edge, courier_count)
 
     choosing_s = perf_counter() - problem._prepared_at
     return build_assignment(round_problem, replace(prepared, candidates=candidates), choice, choosing_s)

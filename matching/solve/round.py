@@ -110,14 +110,12 @@ class PreparedRound:
     """A round's candidates, their costs and the built-in solver's choice.
 
     Attributes:
-        unmatched (jobs,): The penalty for leaving each job unmatched.
         stages_s: The wall-clock time per stage.
         digest: A hash of the eligible pairs and the booked itineraries. Edges added only for offers are excluded.
         booked: The booking plan and its offers, if the problem has booked jobs.
     """
 
     candidates: Candidates
-    unmatched: Ints
     choice: Choice
     stages_s: dict[str, float]
     digest: int
@@ -189,7 +187,6 @@ def prepare(problem: Problem, *, may_improve: bool = True) -> PreparedRound:
             choice = match_remaining_jobs(problem, candidates, compute_unmatched_penalty(problem, candidates), choice)
         return PreparedRound(
             candidates=candidates,
-            unmatched=choice.cost_without_edge,
             choice=choice,
             stages_s={"nearest": searched_at - started_at, "costs": perf_counter() - searched_at},
             digest=hash_candidates(eligible),
@@ -209,7 +206,6 @@ def prepare(problem: Problem, *, may_improve: bool = True) -> PreparedRound:
 
     return PreparedRound(
         candidates=candidates,
-        unmatched=unmatched,
         choice=choice,
         stages_s={
             "nearest": searched_at - started_at,

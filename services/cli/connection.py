@@ -63,10 +63,10 @@ def to_command_terms(error: str) -> str:
 
     def to_option(match: re.Match[str]) -> str:
         field = match[0]
-        prefixes = [name for name in OPTIONS_BY_FIELD if f"{field}.".startswith((f"{name}.", f"{name}["))]
-        if not prefixes:
-            return field
-        return OPTIONS_BY_FIELD[max(prefixes, key=len)]
+        for name, option in OPTIONS_BY_FIELD.items():
+            if f"{field}.".startswith((f"{name}.", f"{name}[")):
+                return option
+        return field
 
     # A field path appears before a colon, at the start of the message or of a clause.
     error = re.sub(r"(?:^|(?<=[:;] ))[a-z][\w.\[\]]*(?=: )", to_option, error)

@@ -74,9 +74,8 @@ class Positions:
         self._is_in_grace = is_in_grace
         self._subscriptions = subscriptions
 
-        # When the server last heard from each courier, by courier number. Defaults to when the market was loaded.
+        # When the server last heard from each courier, by courier number.
         self._heard_ms: Ints = np.zeros(0, np.int64)
-        self._loaded_ms = 0
         # The same, but counting only apps that can show offers. Trackers, which only send positions, are excluded.
         self._app_contact_ms: Ints = np.zeros(0, np.int64)
 
@@ -102,7 +101,6 @@ class Positions:
         now_ms = self._clock.now() // 1000
 
         # Measure silence from now, because apps could not reach the market before it was loaded.
-        self._loaded_ms = now_ms
         self._grow()
         self._heard_ms.fill(now_ms)
         self._app_contact_ms.fill(now_ms)
@@ -135,9 +133,10 @@ class Positions:
         if not from_tracker:
             self._app_contact_ms[number] = self._heard_ms[number]
 
-    def heard_ms(self, number: int) -> int:
-        """Return when the server last heard from a courier, in Unix milliseconds of market time."""
-        return int(self._heard_ms[number])
+    def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
+        """Return when the server last heard from each courier, or ``now_us`` for those in their grace period."""
+        in_grace = [self._is_in_grace(courier_id) for courier_id in queries.courier_ids(self._market(), numbers)]
+        return np.where(in_grace, now_us, self._heard_ms[numbers] * 1000)
 
     def find_quiet(self, numbers: Ints, since_us: int) -> Ints:
         """Filter ``numbers`` to the couriers who have not been heard from since ``since_us`` (market time)."""
@@ -167,8 +166,8 @@ class Positions:
         """Grow the contact time arrays to cover every courier in the market."""
         count = len(queries.numbers_by_id(self._market())) + 1  # courier numbers start at 1
         if count > self._app_contact_ms.size:
-            self._heard_ms = np.append(self._heard_ms, np.full(count, self._loaded_ms))
-            self._app_contact_ms = np.append(self._app_contact_ms, np.full(count, self._loaded_ms))
+            self._heard_ms = np.append(self._heard_ms, np.zeros(count, np.int64))
+            self._app_contact_ms = np.append(self._app_contact_ms, np.zeros(count, np.int64))
 
     def find_old_positions(self, now_us: int) -> frozenset[int]:
         """Return the numbers of online couriers whose position is too old for matching."""
@@ -310,18 +309,10 @@ class Positions:
 
 
 class LivePositions:
-    """Implements dispatcher.market.engine.scheduler.PositionSource.
+    """Implements dispatcher.market.engine.scheduler.PositionSource."""
 
-    Args:
-        market: The current in-memory market.
-        positions: Its couriers' live positions.
-        is_in_grace: See ``Positions``.
-    """
-
-    def __init__(self, market: Market, positions: Positions, is_in_grace: Callable[[str], bool]) -> None:
-        self._market = market
+    def __init__(self, positions: Positions) -> None:
         self._positions = positions
-        self._is_in_grace = is_in_grace
 
     def get_delta(self, numbers: Ints, now_us: int) -> PositionDelta:  # noqa: ARG002 - the live index is always current
         return self._positions.get_delta(numbers)
@@ -330,11 +321,7 @@ class LivePositions:
         return self._positions.index.positions_e7(numbers)
 
     def last_heard_us(self, numbers: Ints, now_us: int) -> Ints:
-        in_grace = self._is_in_grace
-        heard_ms = self._positions.heard_ms
-        couriers = zip(queries.courier_ids(self._market, numbers), numbers.tolist(), strict=True)
-        times = (now_us if in_grace(courier_id) else heard_ms(number) * 1000 for courier_id, number in couriers)
-        return np.fromiter(times, np.int64, numbers.size)
+        return self._positions.last_heard_us(numbers, now_us)
 
     def find_quiet(self, numbers: Ints, since_us: int) -> Ints:
         return self._positions.find_quiet(numbers, since_us)

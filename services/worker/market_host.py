@@ -396,7 +396,7 @@ class MarketHost:
             market=market,
             measures=loaded.measures,
             scheduler=Scheduler(market, self.clock.now()),
-            live_positions=LivePositions(market, self.positions, self.sessions.is_in_grace),
+            live_positions=LivePositions(self.positions),
             writer=LogWriter(self.database.store, market.sequence, self._publish, self._metrics, self._stall_timer),
             projector=loaded.projector,
             previews={},

@@ -9,7 +9,7 @@ from dispatcher.core.events import EVENT_KINDS, Subject, build_path_reader
 from dispatcher.core.time_zones import find_period_around
 from dispatcher.core.times import DAY_US, WEEK_US
 from dispatcher.measures.recording.steps import count_time
-from dispatcher.measures.records.couriers import Totals
+from dispatcher.measures.records.couriers import TimeSpent, Totals
 from dispatcher.measures.records.records import Records
 from gig.v1 import events_pb2 as events_pb
 
@@ -78,8 +78,8 @@ def forget_couriers(records: Records) -> None:
         if courier_id not in records.online and courier.last_seen_us < cutoff_us
     ]
 
-    absent_couriers = [records.couriers.pop(courier_id) for courier_id in absent_ids]
-    records.work.forgotten = records.work.total(absent_couriers)
+    absent_times = [records.couriers.pop(courier_id).time for courier_id in absent_ids]
+    records.work.forgotten = TimeSpent.add_up([records.work.forgotten, *absent_times])
 
 
 def find_week(records: Records, now_us: int) -> tuple[int, int]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
 from dataclasses import dataclass, field
 from functools import lru_cache
 from zoneinfo import ZoneInfo
@@ -11,7 +10,7 @@ from zoneinfo import ZoneInfo
 from dispatcher.core.time_zones import hour_end_us, hour_of_day
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures.accumulators import Histogram
-from dispatcher.measures.records.couriers import CourierRecord, TimeSpent
+from dispatcher.measures.records.couriers import TimeSpent
 
 HOURS_PER_DAY = 24
 LONG_SHIFTS_H = (8, 10, 12)
@@ -44,10 +43,6 @@ class WorkTime:
     metres: list[float] = field(default_factory=lambda: [0.0, 0.0, 0.0, 0.0])
     idle_periods: Histogram = field(default_factory=Histogram)
     long_shifts: Counter[str] = field(default_factory=Counter)
-
-    def total(self, couriers: Iterable[CourierRecord]) -> TimeSpent:
-        """Return the combined time of ``couriers`` and of those whose records have been deleted."""
-        return TimeSpent.add_up([self.forgotten, *(courier.time for courier in couriers)])
 
     def add_by_hour(self, phase: int, from_us: int, until_us: int, sign: int, time_zone: str) -> None:
         """Add an interval to the hourly buckets it spans, or subtract it if ``sign`` is -1."""

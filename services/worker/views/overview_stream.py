@@ -117,6 +117,7 @@ class OverviewStream:
 
         moment = get_current_moment(sources)
         counts = build_overview(moment, build_cell_rows(totals)) | build_summary(sources, attention_items)
+        counts["silent"] = len(stale)
         counts["audit"] = None if sources.audit.summary is None else MessageToDict(sources.audit.summary)
         await steps.pause()
 
@@ -160,7 +161,6 @@ def build_summary(sources: OverviewSources, items: Sequence[oversight_pb.Attenti
         "attention": Counter(value_name(oversight_pb.AttentionKind, item.kind) for item in items),
         "longest_wait_s": (now_us - waits[0][0]) / SECOND if waits else 0,
         "long_wait_s": sources.limits.long_wait_us / SECOND,
-        "silent": len(sources.runtime.positions.stale_online(now_us)),
         "reviews": len(reviews),
         "reviews_checksum": zlib.crc32(repr(queue).encode()),
     }

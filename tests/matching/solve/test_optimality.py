@@ -54,8 +54,8 @@ def test_a_large_round_gets_the_least_cost_and_prices_that_prove_it() -> None:
     prepared = prepare(generate_ride_round(1, 1_000, 1_500, 20))
     candidates = prepared.candidates
     choice = prepared.choice
-    graph = candidates.job, candidates.courier, candidates.cost, prepared.unmatched
+    graph = candidates.job, candidates.courier, candidates.cost, prepared.choice.cost_without_edge
 
-    least = prepared.unmatched.copy()
+    least = prepared.choice.cost_without_edge.copy()
     np.minimum.at(least, candidates.job, candidates.cost + choice.price[candidates.courier])
     assert total_cost(graph, choice.edge_of) == least.sum() - choice.price.sum()
