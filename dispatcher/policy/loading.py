@@ -453,7 +453,10 @@ def find_tariff_violations(policy: policy_pb.Policy) -> Iterator[Violation]:
         for index, tariff in enumerate(tariffs):
             untimed = [row for row, other in enumerate(tariffs) if other.kind == tariff.kind and not is_timed(other)]
             if not untimed:
-                yield f"{name}[{index}]", "has hours or days: add a tariff of the same kind after it as a fallback"
+                yield (
+                    f"{name}[{index}]",
+                    "has hours or days: follow it with a fallback of the same kind that has neither",
+                )
             elif index > untimed[0]:
                 text = f"matches {name}[{untimed[0]}], which always applies: list time-restricted tariffs first"
                 yield f"{name}[{index}].kind", text

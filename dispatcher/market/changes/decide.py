@@ -381,7 +381,7 @@ def _get_open_change(
 
     if change.state != expected:
         name = value_name(job_pb.JobChangeState, change.state)
-        text = f"this change is {name} and is not awaiting an answer"
+        text = f"this change is already {name.replace('_', ' ')}"
         raise WrongState(f"CHANGE_{name.upper()}", text, job_id=job.job_id)
 
     if now_us >= timestamp_us(change.expire_time):

@@ -45,7 +45,9 @@ def report_ready(state: MarketState, request: ReportReadyRequest, context: Conte
     if job.kind != types_pb.JOB_KIND_DELIVERY:
         raise WrongState("JOB_KIND", "only deliveries have a ready time: use QuoteChange for a ride", job_id=job.job_id)
     if job.state not in lifecycle.UNASSIGNED | lifecycle.HELD or job.state == lifecycle.PICKED_UP:
-        text = f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: its ready time can no longer be changed"
+        text = (
+            f"job {job.job_id!r} is {lifecycle.state_name(job.state)}: its ready time cannot be changed in this state"
+        )
         raise WrongState("JOB_STATE", text, job_id=job.job_id)
 
     at_us = now_us

@@ -149,7 +149,7 @@ def adjust_pay(state: MarketState, request: InterveneRequest, context: Context) 
 
 def _check_job(job: job_pb.Job, courier_id: str) -> None:
     if job.courier_id != courier_id or job.state == lifecycle.OFFERED:
-        text = f"job {job.job_id!r} is not assigned to this courier: omit this field, and mention the job in the reason"
+        text = f"job {job.job_id!r} is not this courier's: omit adjustment.job_id, and mention the job in the reason"
         raise WrongState("NOT_THEIR_JOB", text, job_id=job.job_id, courier_id=courier_id)
 
 
@@ -163,7 +163,7 @@ def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id:
 
     if original.left_minor_units + adjustment.minor_units < 0:
         remainder = money.format_money(original.left_minor_units, state.policy.currency_code)
-        text = f"is too large: only {remainder} of the adjustment is left to reverse"
+        text = f"reverses too much: only {remainder} of the adjustment is left"
         raise InvalidField("adjustment.minor_units", text, "CORRECTION_TOO_HIGH")
 
 

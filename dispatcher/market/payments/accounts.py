@@ -113,7 +113,7 @@ def settle_month(state: MarketState, request: commands.SettleMonth, context: Con
         if not is_same_amount or open_period.last_sequence != seen_period.last_sequence:
             open_amount = money.format_money(open_period.minor_units, currency)
             text = (
-                f"nothing was settled, because the balance of {seen_period.person_id!r} has changed since you read it: "
+                f"nothing was settled, because the account of {seen_period.person_id!r} has changed since you read it: "
                 f"the open balance is now {open_amount}. Reload the month and try again"
             )
             raise WrongState("MONTH_CHANGED", text, person_id=seen_period.person_id)

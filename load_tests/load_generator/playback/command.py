@@ -168,8 +168,8 @@ def _describe_summary(summary: dict[str, Any]) -> list[str]:
     violations = summary["violations"]
     if violations is None:
         sentences.append("The log was not checked. To check it, add --database-url or --data-dir.")
-    else:
-        sentences.append(f"The log has at least {len(violations)} violations.")
+    elif not violations:
+        sentences.append("The log has no violations.")
     return sentences
 
 

@@ -79,7 +79,9 @@ def _parse_time_us(text: str, zone: ZoneInfo) -> int:
     try:
         time = datetime.fromisoformat(text)
     except ValueError:
-        raise ExperimentError(f"window: {text!r:.60} is not a valid date and time, such as {EXAMPLE}") from None
+        raise ExperimentError(
+            f"window: {text!r:.60} is not a valid date and time: use a window such as {EXAMPLE}"
+        ) from None
 
     if not 1970 <= time.year < 2200:
         raise ExperimentError(f"window: {text} must be in the years 1970 to 2199")

@@ -49,7 +49,7 @@ STALE_POSITION = oversight_pb.ATTENTION_KIND_STALE_POSITION
 MAX_STALE_POSITIONS = 1_000
 SENTENCES = {
     oversight_pb.ATTENTION_KIND_GOODS_KEPT: (
-        "{jobs}: {courier} ended their shift with goods undelivered. Delivery resumes next shift or after a handover."
+        "{jobs}: {courier}'s shift ended with goods undelivered. Delivery resumes next shift or after a handover."
     ),
     oversight_pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} could not deliver. Decide where the goods go next.",
     oversight_pb.ATTENTION_KIND_FAILED_RIDE: (

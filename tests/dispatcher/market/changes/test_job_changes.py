@@ -209,7 +209,7 @@ def test_no_answer_in_time_changes_nothing_for_client_and_courier() -> None:
     assert state_of(harness.job()) == "TIMED_OUT"
     assert without_change(harness.job()) == before
     assert harness.market.snapshot().accounts == account
-    with pytest.raises(WrongState, match="is not awaiting an answer"):
+    with pytest.raises(WrongState, match="is already timed out"):
         answer(harness, change)
 
 

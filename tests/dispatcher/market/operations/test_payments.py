@@ -27,7 +27,7 @@ def adjust(harness: MarketHarness, amount: int, **more: object) -> events_pb.Ope
     return harness.do(command)[0].operator_acted
 
 
-def refund(harness: MarketHarness, amount: int = 0, **more: object) -> None:
+def refund(harness: MarketHarness, amount: int | None = None, **more: object) -> None:
     harness.do(intervention("refund", "job", refund_minor_units=amount, **OLU, **more))
 
 
@@ -72,7 +72,7 @@ def test_after_30_days_an_adjustment_can_no_longer_be_taken_back(served: MarketH
 def test_pay_is_not_adjusted_for_the_job_of_another_courier(served: MarketHarness) -> None:
     served.online("eve")
     command = intervention("adjust_pay", "eve", adjustment={"minor_units": 100, "job_id": "job"}, **OLU)
-    with pytest.raises(WrongState, match="is not assigned to this courier"):
+    with pytest.raises(WrongState, match=r"omit adjustment\.job_id"):
         served.do(command)
 
 

@@ -190,7 +190,7 @@ async def test_nothing_is_settled_if_an_amount_has_changed_since_it_was_shown(co
         await here.serve()
         shown = await here.olu.month()
         await here.do(intervention("adjust_pay", "bo", adjustment={"minor_units": 70}, **OLU))
-        with pytest.raises(CallError, match="nothing was settled, because the balance of 'bo' has changed"):
+        with pytest.raises(CallError, match="nothing was settled, because the account of 'bo' has changed"):
             await here.olu.settle_month(shown.month, shown.periods, "paid")
         assert await settled_periods(here) == set()
 
