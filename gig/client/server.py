@@ -54,7 +54,7 @@ class Server:
 
     address: str | grpc.aio.Channel
     market: str = ""
-    tls: bool | Path = False
+    tls: bool | str | Path = False
     retries: Retries = field(default_factory=Retries)
     role: str = ""
 
@@ -73,7 +73,7 @@ class Server:
         if self.tls is False:
             return grpc.aio.insecure_channel(self.address, OPTIONS)
 
-        authorities = None if self.tls is True else self.tls.read_bytes()
+        authorities = None if self.tls is True else Path(self.tls).read_bytes()
         return grpc.aio.secure_channel(self.address, grpc.ssl_channel_credentials(authorities), OPTIONS)
 
 

@@ -205,7 +205,7 @@ ERROR: Schema = {
                 "properties": {
                     "type": {"type": "string", "examples": ["google.rpc.BadRequest"]},
                     "value": {"type": "string", "contentEncoding": "base64", "description": "The message in protobuf."},
-                    "debug": {"type": "object", "description": "The same message, for people."},
+                    "debug": {"type": "object", "description": "The same message as JSON."},
                 },
             },
         },
