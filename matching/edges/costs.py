@@ -286,7 +286,12 @@ def _compute_direct_rides_s(points: Points, later_points: Ints, legs_s: Floats) 
 
 
 def compute_unmatched_cost(problem: Problem) -> Ints:
-    """Return the policy's penalty for leaving each job unmatched, shape (jobs,), int64.
+    """Return ``compute_unmatched_s`` in milliseconds, capped like any cost term. Shape (jobs,), int64."""
+    return _to_thousandths(compute_unmatched_s(problem))
+
+
+def compute_unmatched_s(problem: Problem) -> Floats:
+    """Return the policy's penalty for leaving each job unmatched, in seconds, shape (jobs,).
 
     The penalty grows with the job's age. It also includes any lateness that is already unavoidable; otherwise a late
     job would always lose out to a new one.
@@ -300,7 +305,7 @@ def compute_unmatched_cost(problem: Problem) -> Ints:
         unavoidable = _compute_tardiness_cost(weights, fastest.late_s(np.maximum(jobs.ready_in_s, 0)))
         seconds += np.where(np.isfinite(unavoidable), unavoidable, 0)
 
-    return _to_thousandths(seconds)
+    return seconds
 
 
 def _has_promises(problem: Problem) -> bool:

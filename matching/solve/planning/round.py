@@ -42,7 +42,7 @@ def plan_round(problem: Problem, nearest: NearestPairs) -> tuple[Candidates, Can
         # Offering every route at once takes more work, so leave more of the budget for it.
         search_share = SEARCH_SHARE if problem.commitment.wait_while_safe else SEARCH_SHARE / 2
         costs = RouteCosts(problem, nearest.search.round_budget.part(search_share))
-        search = RouteSearch(costs, eligible.job, eligible.courier, unmatched)
+        search = RouteSearch(costs, eligible.job, eligible.courier)
         plan = search.run(planned if problem.planned is None else problem.planned)
         planned = plan.courier
         is_offered = _add_offers(costs, plan, routed.edges)

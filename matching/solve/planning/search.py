@@ -24,7 +24,7 @@ from itertools import cycle
 import numpy as np
 
 from geo.units import Bools, Floats, Ints
-from matching.edges.costs import MILLI
+from matching.edges.costs import MILLI, compute_unmatched_s
 from matching.edges.graph import find_first_in_groups, rank_in_group
 from matching.problem import MISSING
 from matching.solve import min_cost_flow
@@ -122,10 +122,9 @@ class RouteSearch:
         costs: The route evaluator, which also tracks the work budget.
         job (E,): The job in each eligible pair, in ascending order.
         courier (E,): The courier in each eligible pair, with each job's most promising courier first.
-        unmatched (jobs,): The penalty for leaving each job unrouted, in milliseconds.
     """
 
-    def __init__(self, costs: RouteCosts, job: Ints, courier: Ints, unmatched: Ints) -> None:
+    def __init__(self, costs: RouteCosts, job: Ints, courier: Ints) -> None:
         self._costs = costs
         self._job = job
         self._courier = courier
@@ -134,7 +133,8 @@ class RouteSearch:
 
         weights = costs.problem.weights
         max_weight = max(1.0, weights.max_overdue, *map(abs, weights.per_second().values()))
-        self._unplanned_s = unmatched / MILLI + max_weight * UNPLANNED_S
+        # Route costs are not capped, so a capped penalty would leave a very late job unrouted.
+        self._unplanned_s = compute_unmatched_s(costs.problem) + max_weight * UNPLANNED_S
 
         # Seed from the round's time so that results are reproducible on any machine.
         self._random = np.random.Generator(np.random.PCG64(int(costs.problem.at_s) % 2**32))

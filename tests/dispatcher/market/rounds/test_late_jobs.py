@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import numpy as np
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -55,6 +55,7 @@ def test_a_very_late_meal_goes_before_one_that_can_still_be_on_time(growth, firs
 
 @costly()
 @given(growth=st.sampled_from([0.1, 2, 100]), waited_s=st.sampled_from([3600, 40_000, 300_000]))
+@example(growth=100, waited_s=300_000)
 def test_no_delay_makes_a_meal_too_expensive_to_serve(growth, waited_s) -> None:
     harness = market(growth)
     harness.place(kind=DELIVERY)

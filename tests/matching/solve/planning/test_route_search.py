@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from matching.deterministic_time import DeterministicTime
-from matching.edges.costs import MILLI, compute_unmatched_cost
+from matching.edges.costs import MILLI
 from matching.filters.plan_check import check_plan
 from matching.problem import MISSING, Commitment, Insertion, Problem, Sharing, Solver
 from matching.solve.candidates import find_eligible_pairs
@@ -41,7 +41,7 @@ def busy(seed: int) -> Problem:
 def planned(problem: Problem, work_s: float) -> tuple[RouteCosts, Plan]:
     costs = RouteCosts(problem, DeterministicTime(work_s))
     pairs = find_eligible_pairs(problem)
-    search = RouteSearch(costs, pairs.job, pairs.courier, compute_unmatched_cost(problem))
+    search = RouteSearch(costs, pairs.job, pairs.courier)
     return costs, search.run(np.full(len(problem.jobs), MISSING))
 
 
