@@ -252,7 +252,7 @@ Seconds = Annotated[
     float | None,
     typer.Option(
         min=1,
-        help="Stop placing jobs after this many seconds, then allow up to the same time for them to finish.",
+        help="Place jobs for this many seconds from the first request, then allow as long for them to finish.",
         show_default="whole trace",
     ),
 ]

@@ -18,6 +18,8 @@ from typing import Any
 import numpy as np
 from hdrh.histogram import HdrHistogram
 
+from dispatcher.core.formatting import pluralise
+from dispatcher.core.times import SECOND
 from dispatcher.market.state.travel_models import Vehicles
 from geo.travel.models import TravelTime
 from load_tests.cities.city import CityPoint, Leg
@@ -186,7 +188,7 @@ class LoadPlan:
     Attributes:
         speed: Trace seconds per wall-clock second.
         position_every_s: Wall-clock seconds between a courier's location updates.
-        limit_s: Wall-clock seconds after which no more jobs are placed, or None to replay the whole trace.
+        limit_s: How long to place jobs, in wall-clock seconds from the first request, or None for the whole trace.
         extra_couriers: The number of couriers to add to those in the trace. They stay online until the end.
         riders_watch: Whether every client requests a quote and watches their job, as a rider app does.
     """
@@ -317,11 +319,14 @@ def prepare_run(plan: LoadPlan, load: LoadScenario, latencies: Latencies) -> Run
 
 async def _play(plan: LoadPlan, load: LoadScenario, say: Callable[[str], None]) -> None:
     """Wait for the jobs to be placed, then for them to finish. A time limit applies to each phase separately."""
-    await load.until_placed(plan.limit_s)
+    # Shifts can start long before the first request, and that time does not count towards the limit.
+    lead_in_s = (plan.day.requests.at_us[0] - plan.day.start_us) / SECOND / plan.speed
+    say(f"Couriers are going online. The first request is due after {lead_in_s:.1f} s.")
+    await load.until_placed(plan.limit_s and lead_in_s + plan.limit_s)
     await load.until_responded()
 
     tail_s = min(TAIL_S / plan.speed, plan.limit_s) if plan.limit_s else LONG_TAIL_S / plan.speed
-    say(f"Placed {len(load.run.acks.placed):,} jobs. Waiting up to {tail_s:.4g} s for those in progress.")
+    say(f"Placed {pluralise(len(load.run.acks.placed), 'job')}. Waiting up to {tail_s:.4g} s for those in progress.")
     await load.until_quiet(load.clock.seconds() + tail_s * load.clock.speed)
 
 

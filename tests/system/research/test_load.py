@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -118,22 +118,25 @@ def test_a_missing_server_is_reported_in_one_line(short_day_folder: Path) -> Non
 
 async def test_a_run_names_another_clock_speed_first_and_ends_soon_after_its_limit(day: Trace) -> None:
     behaviour = settings.load("fixed")
+    prepared = prepare(day, behaviour, 1)
     said: list[str] = []
     async with running_server() as server:
         plan = LoadPlan(
             target=server.target,
             wallet=server.wallet,
-            day=prepare(day, behaviour, 1),
+            day=replace(prepared, start_us=prepared.requests.at_us[0] - 2 * SECOND),
             behaviour=behaviour,
             seed=1,
             speed=2,
             position_every_s=5,
             limit_s=0.1,
         )
-        await run_load(plan, said.append)
+        result = await run_load(plan, said.append)
 
     assert "clock runs at speed 1, the trace at 2" in said[0]
-    assert "Waiting up to 0.1 s" in said[1]
+    assert "first request is due after 1.0 s" in said[1]
+    assert "Waiting up to 0.1 s" in said[2]
+    assert result.wall_s >= 1, "the limit counts from the first request"
 
 
 def view_at(seconds: int) -> oversight_pb.MarketView:
