@@ -295,6 +295,7 @@ def fit_fleet(
     notes = []
     rosters = [build_modelled_roster(Shifts(chains=chains), 0, day, build_travel_model(day)) for day in days]
     shift_count = float(np.mean([len(roster) for roster in rosters]))
+    advice = f"lower couriers.shifts.chains.longest_gap_minutes ({chains.longest_gap_minutes:g}) in a --behaviour file"
 
     if "hours" in published:
         missing_hours = published["hours"] - float(np.mean([roster.hours for roster in rosters]))
@@ -304,16 +305,14 @@ def fit_fleet(
         chains = chains.model_copy(update={"margin_minutes": margin})
         notes.append(f"hours: shifts begin {margin:g} min before their first trip, and end as long after the last")
         if ideal_margin < MIN_MARGIN_MINUTES:
-            notes.append("hours: still too many; lower longest_gap_minutes in a file for --behaviour")
+            notes.append(f"hours: still too many; {advice}")
 
     if couriers:
         per_courier = round(max(shift_count / couriers, 1.0), 3)
         chains = chains.model_copy(update={"shifts_per_courier": per_courier})
-        notes.append(
-            f"couriers: the {shift_count:,.0f} shifts of a mean day go to couriers who work {per_courier:.2f} each"
-        )
+        notes.append(f"couriers: {shift_count:,.0f} shifts per day, {per_courier:.2f} per courier")
         if shift_count < couriers:
-            notes.append("couriers: still too few; lower longest_gap_minutes in a file for --behaviour")
+            notes.append(f"couriers: still too few, {couriers:,.0f} are expected; {advice}")
 
     model = behaviour.couriers.shifts.model_copy(update={"chains": chains, "couriers": None})
     return update_couriers(behaviour, shifts=model), notes

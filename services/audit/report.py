@@ -195,7 +195,7 @@ def draw_audits(audits: Mapping[str, Audit]) -> list[CaptionedChart]:
             if audit.controls[model]:
                 trace = _draw_intervals(audit, [test for test in audit.findings if test.startswith(model)])
                 intervals.add_trace(trace.update(offsetgroup=label, showlegend=column == 1, **style), 1, column)
-                intervals.update_xaxes(title=axis, zeroline=True, col=column)
+                intervals.update_xaxes(title=axis, zeroline=True, autorangeoptions_include=[-5, 5], col=column)
         if audit.courier_pay:
             couriers.add_histogram(x=audit.courier_pay, xbins_size=1, **style)
 
@@ -228,7 +228,8 @@ def _draw_intervals(audit: Audit, tests: Sequence[str]) -> go.Scatter:
         marker_symbol=[SYMBOLS[finding.verdict] for finding in findings],
         marker_size=[0 if finding.effect is None else 11 for finding in findings],
         marker_opacity=1,
-        text=[f"{finding.verdict}: see the table" if finding.effect is None else "" for finding in findings],
+        text=[f" {finding.verdict}: see the table" if finding.effect is None else "" for finding in findings],
+        textposition="middle right",
         cliponaxis=False,
         hovertext=[finding.verdict.value for finding in findings],
         hoverinfo="x+text",

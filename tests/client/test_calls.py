@@ -134,9 +134,12 @@ async def test_a_token_is_asked_for_again_while_there_is_no_network(wire) -> Non
         assert (await operator.market()).jobs_placed == 0
 
 
-def test_an_address_with_a_scheme_is_explained() -> None:
+def test_the_ca_file_can_be_given_as_a_string() -> None:
     with pytest.raises(FileNotFoundError, match="missing-ca"):
         Server("localhost:443", tls="missing-ca.pem").open()
+
+
+def test_an_address_with_a_scheme_is_explained() -> None:
     with pytest.raises(ValueError, match="write the address as host:port, and set tls=True for https"):
         Server("https://gig.example.com")
 
