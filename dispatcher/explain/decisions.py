@@ -227,7 +227,7 @@ def _explain_postponement(
 ) -> None:
     amount = _add_net_amount(decision, key.person_id, body.postings)
     decision.rule = "cancellations"
-    decision.sentence = sentences.explain_postponement(body, amount, language)
+    decision.sentence = sentences.explain_postponement(body, amount, language, key.person_id)
 
 
 def _explain_not_offered(

@@ -95,7 +95,7 @@ def _find_in_cancellation(
 ) -> Iterator[DecisionKey]:
     """Yield a decision for each person who pays, receives or is denied money because of a cancellation."""
     people = dict.fromkeys(leg.holder_id for leg in body.postings.legs if leg.holder_id)
-    if isinstance(body, events_pb.JobCancelled) and body.came_no_nearer:
+    if not isinstance(body, events_pb.ReservationEnded) and body.came_no_nearer:
         people[body.courier_id] = None
     for person_id in people:
         yield DecisionKey(person_id, body.decision_id, PRICE, body.job_id)

@@ -485,10 +485,16 @@ def explain_cancellation(
 ) -> str:
     """Explain a cancellation. ``amount`` is what the person receives in minor units, or negative if they pay."""
     start = language.gettext("The job was cancelled.")
-    payment = _describe_payment(body, amount, language)
-    if body.came_no_nearer and person_id == body.courier_id:
-        payment = language.gettext("Your phone came no nearer to the pickup, so you are not paid.")
+    payment = _describe_cancellation_payment(body, amount, language, person_id)
     return join_sentences(start, _describe_fault(body, language), payment)
+
+
+def _describe_cancellation_payment(
+    body: events_pb.JobCancelled | events_pb.JobReleased, amount: int, language: Language, person_id: str
+) -> str:
+    if body.came_no_nearer and person_id == body.courier_id:
+        return language.gettext("Your phone came no nearer to the pickup, so you are not paid.")
+    return _describe_payment(body, amount, language)
 
 
 def explain_late_reservation_end(body: events_pb.ReservationEnded, amount: int, language: Language = ENGLISH) -> str:
@@ -499,10 +505,13 @@ def explain_late_reservation_end(body: events_pb.ReservationEnded, amount: int, 
     return join_sentences(language.gettext(message, job=body.job_id), _describe_payment(body, amount, language))
 
 
-def explain_postponement(body: events_pb.JobReleased, amount: int, language: Language = ENGLISH) -> str:
+def explain_postponement(
+    body: events_pb.JobReleased, amount: int, language: Language = ENGLISH, person_id: str = ""
+) -> str:
     """Explain the fee or compensation for postponing an accepted job. For ``amount``, see ``explain_cancellation``."""
     message = N_("Job {job} was postponed after a courier had accepted it, which counts as a cancellation.")
-    return join_sentences(language.gettext(message, job=body.job_id), _describe_payment(body, amount, language))
+    payment = _describe_cancellation_payment(body, amount, language, person_id)
+    return join_sentences(language.gettext(message, job=body.job_id), payment)
 
 
 def explain_lost_contact(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:

@@ -12,7 +12,7 @@ from dispatcher.core.roles import Role
 from dispatcher.core.times import duration_us, set_time, timestamp_us
 from dispatcher.languages.reasons import format_reason
 from dispatcher.ledger.journal import CLIENT, to_price_lines
-from dispatcher.market.changes.cancellation_fees import build_postponement_fee
+from dispatcher.market.changes.cancellation_fees import build_postponement_fee, judge_cancellation
 from dispatcher.market.changes.edits import build_requested_change, use_request_field_names
 from dispatcher.market.changes.jobs import (
     Edit,
@@ -467,9 +467,11 @@ def draft_edit(
         announce_pickup(state, event.job, plan, disclose_to_client(state, new_job, position))
     elif job.state in lifecycle.HELD:
         released = lifecycle.build_release_event(job, format_reason(POSTPONED), job_pb.FAULT_NOBODY, POSTPONED)
+        released.came_no_nearer = reason == BY_CLIENT and judge_cancellation(state, job, drafts.now_us).came_no_nearer
         release_event = drafts.add(job_released=released)
         if fee is not None:
             release_event.job_released.postings.CopyFrom(fee)
+        if fee is not None or released.came_no_nearer:
             release_event.job_released.decision_id = drafts.new_id("cancellation", release_event)
         forget_courier(event.job)
     elif job.state in lifecycle.WAITING:

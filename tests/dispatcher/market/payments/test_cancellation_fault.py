@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dispatcher import policy
@@ -65,6 +65,7 @@ def test_one_short_drive_supports_the_compensation_of_one_job_only() -> None:
 
 
 @given(seconds=st.sampled_from([30, 200, 1500]), drives=st.booleans(), arrives=st.booleans())
+@example(seconds=200, drives=False, arrives=False)
 def test_postponing_and_then_cancelling_costs_and_pays_what_cancelling_does(
     seconds: int, drives: bool, arrives: bool
 ) -> None:
@@ -91,6 +92,20 @@ def test_the_client_sees_the_fee_of_a_postponement_first_and_can_read_why() -> N
     assert bench.balances() == (FEE, FEE)
     (released,) = [event.job_released for event in bench.log if event.HasField("job_released")]
     assert "counts as a cancellation" in decision_of(bench, released.decision_id, "ann").sentence
+
+
+@pytest.mark.parametrize("parked_s", [200, 330])
+def test_a_parked_courier_can_read_why_a_postponement_paid_them_nothing(parked_s: int) -> None:
+    bench = market()
+    bench.accept(pickup=north(2500), dropoff=north(9000))
+    bench.drive(HERE, parked_s)
+
+    postpone(bench)
+
+    (released,) = [event.job_released for event in bench.log if event.HasField("job_released")]
+    assert bench.balances()[0] == 0
+    assert "no nearer" in decision_of(bench, released.decision_id, "bo").sentence
+    bench.check_replays()
 
 
 def is_on_desk(bench: PhoneBench, desk: LatePickups | None = None) -> bool:
