@@ -146,7 +146,7 @@ def test_each_courier_in_line_without_an_offer_gets_the_reason(handicaps) -> Non
 def test_as_many_couriers_in_line_get_offers_as_there_are_jobs(handicaps, jobs, weights, name) -> None:
     chosen = patient()
     for weight, value in weights.items():
-        setattr(chosen.matching.weights, weight, value)
+        setattr(chosen.matching.weights, weight, value / 10 if weight == "overdue_growth" else value)  # at most 100
     if name == "shared":
         chosen.matching.sharing.CopyFrom(policy.load("shared").matching.sharing)
     harness, names = line_of(handicaps, policy.validate_policy(chosen))
