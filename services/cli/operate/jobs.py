@@ -91,8 +91,8 @@ def list_jobs(
             _format_lateness(job, now_us),
             job.client_id,
             job.courier_id,
-            job.stops[FIRST].place.label,
-            get_dropoff(job).place.label,
+            orders.format_place(job.stops[FIRST].place),
+            orders.format_place(get_dropoff(job).place),
         )
     print_table(table)
 

@@ -80,7 +80,11 @@ class Recovery:
             self._memory().writer.give_up(error)
         except DATABASE_ERRORS as error:
             if report:
-                log.warning("cannot verify the lock on market %r (%s); retrying", market_id, redact_error(error))
+                log.warning(
+                    "cannot reach the database to verify the lock on market %r (%s); retrying",
+                    market_id,
+                    redact_error(error),
+                )
             return False
         return True
 
