@@ -117,7 +117,9 @@ def _is_table(path: Path) -> bool:
     if (sidecar := layout_path(path)).exists():
         with wrap_settings_errors(sidecar):
             layout = sidecar.read_text("utf-8-sig")
-        return "make_time" in layout or ("request_time" not in names and "request_time" not in layout)
+        has_make_time = "make_time" in names or "make_time" in layout
+        has_request_time = "request_time" in names or "request_time" in layout
+        return has_make_time or not has_request_time
     if has_pay(names) and "request_time" not in names:
         return True
     return not any(trace_format.recognises(path) for trace_format in FORMATS)

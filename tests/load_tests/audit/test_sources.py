@@ -100,6 +100,13 @@ def test_a_table_of_trips_may_call_its_time_column_request_time(tmp_path: Path) 
     assert research.audit(tmp_path / "trips.csv").description.overall["pay_per_trip"] == 1250
 
 
+def test_a_table_with_both_time_columns_is_not_mistaken_for_a_trace(tmp_path: Path) -> None:
+    (tmp_path / "trips.csv").write_text("make_time,request_time,pay\n2026-03-04T18:30Z,2026-03-04T18:29Z,12.50\n")
+    (tmp_path / "trips.layout.toml").write_text('currency = "USD"')
+
+    assert research.audit(tmp_path / "trips.csv").description.overall["pay_per_trip"] == 1250
+
+
 def test_the_audit_and_the_replay_agree_on_the_take_rate_of_fares_with_tax() -> None:
     trace = research.generate_trace(20, 6, hours=(12, 13))
     results = research.replay(trace, "plain", behaviour="fixed", window="..", audit=True)
