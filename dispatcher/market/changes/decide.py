@@ -464,6 +464,7 @@ def draft_edit(
 
     if plan is not None:
         event.plan.extend(plan.stops)
+        set_time(event.job.change_time, drafts.now_us)
         announce_pickup(state, event.job, plan, disclose_to_client(state, new_job, position))
     elif job.state in lifecycle.HELD:
         released = lifecycle.build_release_event(job, format_reason(POSTPONED), job_pb.FAULT_NOBODY, POSTPONED)

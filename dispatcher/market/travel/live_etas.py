@@ -159,13 +159,13 @@ def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: i
 
     # A courier who was not late at their last fix gets the benefit of the doubt.
     tolerance_us = state.get_job_policy(job).jobs.late_tolerance.ToMicroseconds()
-    is_changed = job.HasField("change") and not job.change.releases_courier  # a postponement counts as a cancellation
+    assigned_us = timestamp_us(job.assign_time)
+    is_changed = timestamp_us(job.change_time) >= assigned_us
     is_in_doubt = now_us - fix.time_us > RECENT_FIX_US or ready_us(job) > now_us or is_changed
     if is_in_doubt and estimate_pickup_delay_us(state, job, fix.time_us) <= tolerance_us:
         return False
 
     clock = state.clocks[job.courier_id]
-    assigned_us = timestamp_us(job.assign_time)
     if clock.position_us > max(assigned_us, fix.time_us - tolerance_us):  # they have only just left another stop
         return False
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -15,7 +17,7 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1.job_service_pb2 import CancelJobRequest, Pickup
 from tests.dispatcher.market.reviews.helpers import decision_of
 from tests.support.kit import HERE, intervention, north
-from tests.support.market.changes import accept, answer, quote
+from tests.support.market.changes import DECLINE, accept, answer, dropoff, quote
 from tests.support.market.operations import AGREED, BY, to
 from tests.support.phones import PhoneBench, with_sharing
 
@@ -105,6 +107,34 @@ def test_a_parked_courier_can_read_why_a_postponement_paid_them_nothing(parked_s
     (released,) = [event.job_released for event in bench.log if event.HasField("job_released")]
     assert bench.balances()[0] == 0
     assert "no nearer" in decision_of(bench, released.decision_id, "bo").sentence
+    bench.check_replays()
+
+
+@given(
+    is_changed=st.booleans(),
+    requests=st.lists(st.sampled_from(["quote a detour", "quote a postponement", "declined postponement"]), max_size=3),
+    end=st.sampled_from([cancel, postpone]),
+)
+def test_only_a_change_that_was_made_gives_a_parked_courier_the_benefit_of_the_doubt(
+    is_changed: bool, requests: list[str], end: Callable[[PhoneBench], object]
+) -> None:
+    bench = market()
+    bench.accept(pickup=north(2500), dropoff=north(9000))
+    if is_changed:
+        change = quote(bench, to=dropoff(north(7000)))
+        accept(bench, change)
+        answer(bench, change)
+    bench.drive(HERE, 200)
+
+    later = Pickup(after=timestamp(bench.now + 5 * 3600 * SECOND))
+    for request in requests:
+        change = quote(bench, to=dropoff(north(8000))) if request == "quote a detour" else quote(bench, pickup=later)
+        if request == "declined postponement":
+            accept(bench, change)
+            answer(bench, change, DECLINE)
+    end(bench)
+
+    assert bench.balances()[0] == (FEE if is_changed else 0)
     bench.check_replays()
 
 
