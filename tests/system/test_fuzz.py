@@ -36,7 +36,18 @@ from services.local.ports import free_port
 from services.runtime.settings import resolve
 from tests.support.fuzz.background import BackgroundTraffic, random_job, random_position
 from tests.support.fuzz.contract import WITH_CONTROL_CHARACTERS, nested
-from tests.support.fuzz.requests import SKILL, ZONE, Draft, KnownIds, bind, drafts, fuzzed_policy, person, zones
+from tests.support.fuzz.requests import (
+    SKILL,
+    ZONE,
+    Draft,
+    KnownIds,
+    bind,
+    drafts,
+    fill_in_own_id,
+    fuzzed_policy,
+    person,
+    zones,
+)
 from tests.support.processes import incidents_of
 from tests.system.faults.harness import is_away
 
@@ -190,7 +201,8 @@ class Fuzzer:
         self.codes[code] += 1
         if response is not None:
             self._known.learn(response, role, caller)
-        if problem := _problem(draft, code, text):
+        fill_in_own_id(draft, role, caller)
+        if problem := _problem(draft, code, text, response):
             self.failures.append(f"{problem}: {code} {text:.300}\n  {request}")
 
     async def _subjects(self, rng: random.Random) -> tuple[courier_pb.Courier, job_pb.Job]:
@@ -280,13 +292,16 @@ class Fuzzer:
         return "NO_RESPONSE", "neither acknowledged nor refused", None
 
 
-def _problem(draft: Draft, code: str, text: str) -> str:
+def _problem(draft: Draft, code: str, text: str, response: Any) -> str:
     """Return what is wrong with the response to a request, or an empty string."""
     if code not in CLEAR:
         return "unclear error"
     if draft.splices:
         return ""
     violations = [violation.proto for violation in protovalidate.collect_violations(draft.message)]
+    if isinstance(response, courier_pb.ReportLocationsResponse) and response.refused:
+        # The call succeeds, and lists the invalid positions in its response.
+        violations = [found for found in violations if not found.field.elements[-1].has_field("index")]
     if violations and code == "OK":
         return f"accepted although {violations[0].message}"
     if code == "OK" and _has_control_character(draft.message):

@@ -59,6 +59,8 @@ NEXT_STEP = {
 }
 ZONE_RULES = ("queue", "surge_override", "no_pickup", "no_dropoff", "no_entry", "service_area")
 ZONE = "rank"
+# The share of requests in which a client or courier omits their own id.
+OMITTED_ID_SHARE = 0.1
 
 
 def fuzzed_policy() -> policy_pb.Policy:
@@ -236,7 +238,8 @@ def bind(
                 setattr(message, field.name, names[field.name])
         _adjust(message, rng, job, role, now_s)
     if role in rule.own and hasattr(request, rule.own[role]):
-        setattr(request, rule.own[role], caller)
+        is_omitted = role in rule.default_fields and rng.random() < OMITTED_ID_SHARE
+        setattr(request, rule.own[role], "" if is_omitted else caller)
 
     for path, value in draft.changes:
         path.set(request, value)
@@ -244,6 +247,13 @@ def bind(
         # A notice period in force would delay the valid policy that follows.
         request.effective_time.seconds = now_s + 30 * 86_400
     return role, caller
+
+
+def fill_in_own_id(draft: Draft, role: str, caller: str) -> None:
+    """Apply the contract's default to the draft's message: a client or courier who omits their id means their own."""
+    name = METHOD_TABLE[get_method_path(draft.method)].access.default_fields.get(Role(role), "")
+    if hasattr(draft.message, name) and not getattr(draft.message, name):
+        setattr(draft.message, name, caller)
 
 
 def _adjust(message: Any, rng: random.Random, job: job_pb.Job, role: str, now_s: int) -> None:
