@@ -73,15 +73,26 @@ def drop_unknown_fields(value: Any, descriptor: Descriptor | None, strict: Descr
         return content
 
     absent_names = [
-        field.json_name.lower()
+        name
         for field in descriptor.fields
         if field.name not in content and field.json_name not in content
+        for name in _list_likely_names(field)
     ]
     unknown_names = (name for name in value if name not in fields)
     for name in islice(unknown_names, MAX_COMPARED_NAMES):
         if get_close_matches(name.lower().replace("_", ""), absent_names, n=1, cutoff=MIN_SIMILARITY):
             content[name] = value[name]
     return content
+
+
+def _list_likely_names(field: FieldDescriptor) -> list[str]:
+    """Return a field's name in lower case and, for an amount of money, the names that a caller might guess instead."""
+    name = field.json_name.lower()
+    if not name.endswith("minorunits"):
+        return [name]
+
+    stem = name.removesuffix("minorunits")
+    return [name, "amount", stem, f"{stem}amount"] if stem else [name, "amount"]
 
 
 def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:

@@ -13,6 +13,7 @@ from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.calls.contract import METHODS
 from services.edge.connect.encodings import parse
+from tests.support.fuzz.contract import paths_of
 
 UNKNOWN = {"future": {"kind": ["NEW", 1, None]}, "[an.extension]": 1, "\udfff": "text", "": None}
 
@@ -64,3 +65,20 @@ def test_an_unknown_field_of_a_policy_is_refused() -> None:
 def test_a_misspelt_field_stops_only_the_action_of_an_operator(method, content, refused) -> None:
     request = GetMessageClass(METHODS[method].input_type)()
     assert [field for field, _ in parse(json.dumps(content), request)] == refused
+
+
+def test_an_operators_amount_under_a_guessed_name_is_never_ignored() -> None:
+    requests = [method.input_type for method in METHODS.values() if "operator_id" in method.input_type.fields_by_name]
+    amounts = [(kind, path) for kind in requests for path in paths_of(kind) if path.name.endswith("minor_units")]
+    assert amounts
+
+    for kind, path in amounts:
+        stem = path.last.name.removesuffix("minor_units")
+        for guess in {"amount", f"{stem}amount", stem.rstrip("_") or "Amount"} - set(
+            path.last.containing_type.fields_by_name
+        ):
+            content: dict[str, Any] = {guess: 350}
+            for field in reversed(path.fields[:-1]):
+                content = {field.name: [content] if field.is_repeated else content}
+            violations = parse(json.dumps(content), GetMessageClass(kind)())
+            assert [name.rpartition(".")[2] for name, _ in violations] == [guess], path.name
