@@ -161,7 +161,7 @@ class EmbeddedPostgres:
             try:
                 self._process.wait(STOP_LIMIT_S)
             except subprocess.TimeoutExpired:
-                self._process.kill()
+                _kill_with_children(self._process.pid)
                 self._process.wait()
         self._process = None
 
@@ -341,6 +341,14 @@ def _build_preexec_fn() -> Callable[[], None]:
         request_signal()
 
     return prepare
+
+
+def _kill_with_children(pid: int) -> None:
+    """Kill a server that does not respond. Its children may be hung too, and would block the next start."""
+    postmaster = psutil.Process(pid)
+    for process in (*postmaster.children(), postmaster):
+        with suppress(psutil.NoSuchProcess):
+            process.kill()
 
 
 def find_postmaster_pid(cluster: Path) -> int | None:

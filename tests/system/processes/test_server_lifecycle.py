@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
 
+import psutil
 import pytest
 import typer.main
 from typer.testing import CliRunner
@@ -265,6 +266,22 @@ def test_two_servers_cannot_share_a_data_directory() -> None:
         pytest.raises(EmbeddedPostgresError, match=rf"process {os.getpid()} is already using {folder}: stop it"),
     ):
         EmbeddedPostgres(folder).start()
+    shutil.rmtree(folder)
+
+
+def test_a_paused_postgres_leaves_no_process_that_blocks_the_next_start(monkeypatch) -> None:
+    folder = make_data_directory()
+    with monkeypatch.context() as patch, running_postgres(folder) as postgres:
+        patch.setattr("services.local.postgres.STOP_LIMIT_S", 0.1)
+        postmaster = psutil.Process(postgres.pid)
+        postmaster.suspend()
+        children = postmaster.children()
+        assert children
+        for child in children:
+            child.suspend()
+
+    with running_postgres(folder) as postgres:
+        assert postgres.alive
     shutil.rmtree(folder)
 
 
