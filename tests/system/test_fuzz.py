@@ -308,6 +308,10 @@ def _problem(draft: Draft, code: str, text: str, response: Any) -> str:
         return "accepted although a text has a control character"
     fields = [found.field.elements[-1].field_name for found in violations if found.field and found.field.elements]
     changed = [path.last.name for path, _ in draft.changes]
+    if isinstance(draft.message, courier_pb.ConnectRequest) and draft.message.HasField("hello"):
+        # It follows the stream's own hello, so it is invalid whatever it contains.
+        name = "number" if "number" in fields else "hello"
+        return "" if f'field: "{name}"' in text else f"the error does not name {name}"
     if code == "INVALID_ARGUMENT" and fields and fields == changed and not any(name in text for name in fields):
         return f"the error does not name {' or '.join(fields)}"
     return ""

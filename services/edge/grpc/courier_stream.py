@@ -260,9 +260,10 @@ class CourierStream:
         # A message without a valid number has no place in the sequence, so reject it without involving the worker.
         if message.number > MAX_MESSAGE_NUMBER:
             self._refuse(message.number, errors.invalid_argument([("number", f"must be at most {MAX_MESSAGE_NUMBER}")]))
-        elif message.number == 0 or message.HasField("hello"):
-            text = "must be at least 1, and hello must be sent only once"
-            self._refuse(message.number, errors.invalid_argument([("number", text)]))
+        elif message.HasField("hello"):
+            self._refuse(message.number, errors.invalid_argument([("hello", "must be sent only once")]))
+        elif message.number == 0:
+            self._refuse(message.number, errors.invalid_argument([("number", "must be at least 1")]))
         elif (violations := validate_to_status(message)) is not None:
             self._connection.refuse(message.number, violations)
         elif message.progress.HasField("place") and _needs_search(message.progress.place):

@@ -138,6 +138,7 @@ async def test_a_message_without_a_valid_number_never_reaches_the_worker() -> No
     await run(app, worker)
     assert (worker.handled, worker.refused) == ([], [])
     assert app.refusals() == [(0, 3), (0, 3), (MAX_MESSAGE_NUMBER + 1, 3), (5, 3)]
+    assert app.received[-1].refusal.status.message.endswith("hello: must be sent only once")
 
 
 async def test_positions_beyond_the_limit_are_refused_and_later_ones_accepted() -> None:
