@@ -299,9 +299,8 @@ def _problem(draft: Draft, code: str, text: str, response: Any) -> str:
     if draft.splices:
         return ""
     violations = [violation.proto for violation in protovalidate.collect_violations(draft.message)]
-    if isinstance(response, courier_pb.ReportLocationsResponse) and response.refused:
-        # The call succeeds, and lists the invalid positions in its response.
-        violations = [found for found in violations if not found.field.elements[-1].has_field("index")]
+    if isinstance(response, courier_pb.ReportLocationsResponse):
+        violations = [found for found in violations if not _is_refused_position(found, response)]
     if violations and code == "OK":
         return f"accepted although {violations[0].message}"
     if code == "OK" and _has_control_character(draft.message):
@@ -311,10 +310,17 @@ def _problem(draft: Draft, code: str, text: str, response: Any) -> str:
     if isinstance(draft.message, courier_pb.ConnectRequest) and draft.message.HasField("hello"):
         # It follows the stream's own hello, so it is invalid whatever it contains.
         name = "number" if "number" in fields else "hello"
-        return "" if f'field: "{name}"' in text else f"the error does not name {name}"
+        is_named = code == "INVALID_ARGUMENT" and f'field: "{name}"' in text
+        return "" if is_named else f"the error does not name {name}"
     if code == "INVALID_ARGUMENT" and fields and fields == changed and not any(name in text for name in fields):
         return f"the error does not name {' or '.join(fields)}"
     return ""
+
+
+def _is_refused_position(violation: Any, response: courier_pb.ReportLocationsResponse) -> bool:
+    """Return whether a violation is in a position that the response lists as refused, while the call succeeds."""
+    last = violation.field.elements[-1]
+    return last.has_field("index") and any(last.subscript.value in group.indices for group in response.refused)
 
 
 def _has_control_character(request: Any) -> bool:
