@@ -9,7 +9,6 @@ import re
 from collections.abc import Callable, Iterator
 from difflib import get_close_matches
 from functools import cache, partial
-from itertools import islice
 from math import isfinite
 from typing import Any
 
@@ -37,11 +36,6 @@ AS_STRINGS: dict[str, tuple[type[Any], str]] = {
     Duration.DESCRIPTOR.full_name: (Duration, "a duration in seconds such as 12.5s"),
 }
 
-# Minimum similarity, from 0 to 1, for an unknown name to be treated as a misspelt field.
-MIN_SIMILARITY = 0.75
-# Maximum number of unknown names per message to check for typos.
-MAX_COMPARED_NAMES = 16
-
 
 @cache
 def index_json_fields(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
@@ -49,50 +43,25 @@ def index_json_fields(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
     return {name: field for field in descriptor.fields for name in (field.json_name, field.name)}
 
 
-def drop_unknown_fields(value: Any, descriptor: Descriptor | None, strict: Descriptor, *, keep_misspelt: bool) -> Any:
+def drop_unknown_fields(value: Any, descriptor: Descriptor | None, strict: Descriptor) -> Any:
     """Return the JSON for a message, or a list of messages, with unknown fields removed.
 
     Args:
         value: The parsed JSON.
         descriptor: The message type, or None if the value is not a message.
         strict: A message type whose unknown fields are kept so that they can be reported.
-        keep_misspelt: Whether to keep an unknown name that resembles a missing field, so that the typo is reported.
     """
     if descriptor is None or descriptor is strict:
         return value
 
-    clean = partial(drop_unknown_fields, strict=strict, keep_misspelt=keep_misspelt)
+    clean = partial(drop_unknown_fields, strict=strict)
     if isinstance(value, list):
         return [clean(element, descriptor) if isinstance(element, dict) else element for element in value]
     if not isinstance(value, dict):
         return value
 
     fields = index_json_fields(descriptor)
-    content = {name: clean(child, fields[name].message_type) for name, child in value.items() if name in fields}
-    if not keep_misspelt:
-        return content
-
-    absent_names = [
-        name
-        for field in descriptor.fields
-        if field.name not in content and field.json_name not in content
-        for name in _list_likely_names(field)
-    ]
-    unknown_names = (name for name in value if name not in fields)
-    for name in islice(unknown_names, MAX_COMPARED_NAMES):
-        if get_close_matches(name.lower().replace("_", ""), absent_names, n=1, cutoff=MIN_SIMILARITY):
-            content[name] = value[name]
-    return content
-
-
-def _list_likely_names(field: FieldDescriptor) -> list[str]:
-    """Return a field's name in lower case and, for an amount of money, the names that a caller might guess instead."""
-    name = field.json_name.lower()
-    if not name.endswith("minorunits"):
-        return [name]
-
-    stem = name.removesuffix("minorunits")
-    return [name, "amount", stem, f"{stem}amount"] if stem else [name, "amount"]
+    return {name: clean(child, fields[name].message_type) for name, child in value.items() if name in fields}
 
 
 def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:
@@ -124,9 +93,11 @@ def _describe_unknown(name: str, descriptor: Descriptor) -> str:
         return "no longer exists: delete it"
 
     text = f"is not a field of {descriptor.name}"
-    matches = get_close_matches(name, descriptor.fields_by_name, n=1)
+    amounts = [field for field in descriptor.fields_by_name if field.endswith("minor_units")]
+    is_amount = amounts and "amount" in name.lower()
+    matches = amounts if is_amount else get_close_matches(name, descriptor.fields_by_name, n=1)
     if matches:
-        text += f"; did you mean {matches[0]}?"
+        text += f"; did you mean {' or '.join(matches)}?"
     return text
 
 

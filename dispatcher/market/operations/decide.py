@@ -170,6 +170,10 @@ def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id:
 @decides(transparency_pb.INTERVENTION_KIND_REFUND)
 def refund(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Refund all or part of what a client paid for a finished job. The courier's pay does not change."""
+    for name in ("adjustment", "correction"):  # ignoring an amount there would refund everything
+        if request.HasField(name):
+            raise InvalidField(name, "does not apply to a refund: set refund_minor_units")
+
     job = get_job_or_past(state, context.item_id, context.past)
     if job.state not in lifecycle.TERMINAL:
         text = f"job {job.job_id!r} has not ended: cancel it first, or wait until it ends"

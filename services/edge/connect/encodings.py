@@ -6,6 +6,7 @@ import json
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any, NoReturn
 
 import grpc
@@ -26,6 +27,8 @@ from services.edge.http.requests import HttpRefusal, get_requested_market
 
 # Integers with up to this many digits are parsed exactly. Longer ones are out of range for every field.
 MAX_INTEGER_DIGITS = 1000
+# Parsing stops after this many violations, because suggesting a name for each unknown field is slow.
+MAX_VIOLATIONS = 100
 
 
 class NotJson(ValueError):
@@ -35,17 +38,17 @@ class NotJson(ValueError):
 def parse(text: str, into: Message) -> list[Violation]:
     """Parse JSON into a message, and return any violations.
 
-    If any field has the wrong type, the message is left unchanged. Unknown fields are ignored, except in a policy.
-    In an operator's request, misspelt fields are also violations, because ignoring a misspelt ``preview``, filter or
-    amount would make the request do more than the operator intended. Raises NotJson.
+    If any field has the wrong type, the message is left unchanged. Unknown fields are ignored, except in a policy and
+    in an operator's action, where ignoring a misnamed ``preview``, filter or amount would make the request do more than
+    the operator intended. Raises NotJson.
     """
     descriptor = get_descriptor(into)
-    is_operator_action = "operator_id" in descriptor.fields_by_name
-    content = drop_unknown_fields(
-        _load(text), descriptor, strict=get_descriptor(Policy), keep_misspelt=is_operator_action
-    )
+    content = _load(text)
+    names_operator = content.get("operatorId") or content.get("operator_id")
+    if not (names_operator and "operator_id" in descriptor.fields_by_name):
+        content = drop_unknown_fields(content, descriptor, strict=get_descriptor(Policy))
 
-    violations = list(find_json_violations(content, descriptor))
+    violations = list(islice(find_json_violations(content, descriptor), MAX_VIOLATIONS))
     if violations:
         return violations
 

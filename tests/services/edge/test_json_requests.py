@@ -1,4 +1,4 @@
-"""JSON requests may have unknown fields at any depth, except in a policy. Unknown values of enums are refused."""
+"""JSON requests may have unknown fields at any depth, except in a policy or an operator's action."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from gig.v1.job_service_pb2 import PlaceJobRequest
 from gig.v1.oversight_service_pb2 import SetPolicyRequest
 from services.calls.contract import METHODS
 from services.edge.connect.encodings import parse
-from tests.support.fuzz.contract import paths_of
 
 UNKNOWN = {"future": {"kind": ["NEW", 1, None]}, "[an.extension]": 1, "\udfff": "text", "": None}
 
@@ -55,30 +54,33 @@ def test_an_unknown_field_of_a_policy_is_refused() -> None:
     [
         ("OperationsService/Intervene", {"preveiw": True}, ["preveiw"]),
         ("OperationsService/Intervene", {"selection": {"curierId": "bo"}}, ["selection.curierId"]),
-        ("OperationsService/Intervene", {"preview": True, "previewRows": 5}, []),
+        ("OperationsService/Intervene", {"dryRun": True}, ["dryRun"]),
         ("OperationsService/Intervene", {"minorUnits": 100}, ["minorUnits"]),
+        ("OperationsService/Intervene", {"amount": 100, "refundMinorUnits": None}, ["amount"]),
         ("OperationsService/SettleAccount", {"minor_unit": 100}, ["minor_unit"]),
         ("OversightService/SetZones", {"ValidateOnly": True}, ["ValidateOnly"]),
         ("JobService/CancelJob", {"reasons": []}, []),
+        ("AccessService/SignOut", {"operatorId": "", "future": 1}, []),
     ],
 )
 def test_a_misspelt_field_stops_only_the_action_of_an_operator(method, content, refused) -> None:
     request = GetMessageClass(METHODS[method].input_type)()
-    assert [field for field, _ in parse(json.dumps(content), request)] == refused
+    assert [field for field, _ in parse(json.dumps({"operatorId": "olu"} | content), request)] == refused
 
 
-def test_an_operators_amount_under_a_guessed_name_is_never_ignored() -> None:
-    requests = [method.input_type for method in METHODS.values() if "operator_id" in method.input_type.fields_by_name]
-    amounts = [(kind, path) for kind in requests for path in paths_of(kind) if path.name.endswith("minor_units")]
-    assert amounts
+@pytest.mark.parametrize("key", ["operatorId", "operator_id"])
+def test_an_operators_action_has_no_place_where_an_unknown_field_is_ignored(key: str) -> None:
+    actions = [method.input_type for method in METHODS.values() if "operator_id" in method.input_type.fields_by_name]
+    assert actions
 
-    for kind, path in amounts:
-        stem = path.last.name.removesuffix("minor_units")
-        for guess in {"amount", f"{stem}amount", stem.rstrip("_") or "Amount"} - set(
-            path.last.containing_type.fields_by_name
-        ):
-            content: dict[str, Any] = {guess: 350}
-            for field in reversed(path.fields[:-1]):
-                content = {field.name: [content] if field.is_repeated else content}
-            violations = parse(json.dumps(content), GetMessageClass(kind)())
-            assert [name.rpartition(".")[2] for name, _ in violations] == [guess], path.name
+    for action in actions:
+        text = json.dumps({key: "olu"} | nested(action, {"future": 1}))
+        violations = parse(text, GetMessageClass(action)())
+        assert len(violations) == text.count('"future"'), action.name
+
+
+@pytest.mark.parametrize(("method", "hint"), [("Intervene", "refund_minor_units"), ("SettleAccount", "minor_units")])
+def test_the_error_for_an_amount_suggests_the_field_for_money(method: str, hint: str) -> None:
+    request = GetMessageClass(METHODS[f"OperationsService/{method}"].input_type)()
+    ((_, description),) = parse('{"operatorId": "olu", "amount": 350}', request)
+    assert description.endswith(f"did you mean {hint}?")

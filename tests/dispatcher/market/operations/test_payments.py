@@ -49,6 +49,12 @@ def test_an_adjustment_is_explained_to_the_courier_and_balances(served: MarketHa
     assert check_ledger(served.log)[1] == []
 
 
+@pytest.mark.parametrize("more", [{"adjustment": {"minor_units": 100}}, {"correction": {"fare_minor_units": 100}}])
+def test_an_amount_for_another_kind_of_intervention_does_not_refund_everything(served: MarketHarness, more) -> None:
+    with pytest.raises(InvalidField, match="set refund_minor_units"):
+        refund(served, **more)
+
+
 def test_only_an_earlier_adjustment_can_be_taken_back(served: MarketHarness) -> None:
     with pytest.raises(InvalidField, match="only reverse an earlier adjustment"):
         adjust(served, -1)
