@@ -71,7 +71,8 @@ def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix
     for name, value in content.items():
         field = fields.get(name)
         if field is None:
-            yield prefix + shorten_for_error(name), _describe_unknown(name, descriptor)
+            short_name = shorten_for_error(name)
+            yield prefix + short_name, _describe_unknown(short_name, descriptor)
         elif field.name in names:
             yield prefix + field.name, "appears twice, under both of its names"
         else:

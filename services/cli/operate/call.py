@@ -15,7 +15,7 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 from google.protobuf.json_format import ParseDict, ParseError
 from google.protobuf.message import Message
 
-from dispatcher.core.messages import load_comments
+from dispatcher.core.messages import load_comments, require_unique_keys
 from dispatcher.core.roles import Role
 from dispatcher.core.validation.json_values import AS_STRINGS, find_json_violations
 from dispatcher.core.validation.rules import describe_field_rules
@@ -94,9 +94,11 @@ def _find_method(name: str) -> Method:
 def _parse_request(method: Method, text: str) -> Message:
     """Parse a JSON request. Exit if it is malformed, or if a field is unknown or has the wrong type."""
     try:
-        content = json.loads(text)
-    except (ValueError, RecursionError) as error:
+        content = json.loads(text, object_pairs_hook=require_unique_keys)
+    except json.JSONDecodeError as error:
         fail(f"the request is not valid JSON ({error}): wrap it in single quotes and double-quote its keys", USAGE)
+    except (ValueError, RecursionError) as error:
+        fail(f"the request is not valid JSON: {error}", USAGE)
     if not isinstance(content, dict):
         fail('the request must be a JSON object, such as {"page_size": 10}', USAGE)
 

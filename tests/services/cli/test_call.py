@@ -69,6 +69,7 @@ def test_a_description_has_the_comments_of_inner_fields_and_of_choices() -> None
         (["OperationsService/Intervene", '{"selection": {"zoen": "a"}}'], "selection.zoen: is not a field"),
         (["OperationsService/Intervene", '{"preview": "yes"}'], "preview: must be true or false"),
         (["JobService/GetJob", "{job_id: 1}"], "the request is not valid JSON"),
+        (["OperationsService/Intervene", '{"preview": true, "preview": false}'], "has the same key twice"),
         (["JobService/GetJob", "[]"], "must be a JSON object"),
         (["JobService/ImportJobs", '{"content": "a"}'], "content"),
         (["CourierService/Connect"], "call WatchOffers"),

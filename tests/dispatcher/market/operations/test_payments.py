@@ -14,6 +14,7 @@ from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
 from tests.support.kit import MarketHarness, intervention
 
@@ -49,10 +50,19 @@ def test_an_adjustment_is_explained_to_the_courier_and_balances(served: MarketHa
     assert check_ledger(served.log)[1] == []
 
 
-@pytest.mark.parametrize("more", [{"adjustment": {"minor_units": 100}}, {"correction": {"fare_minor_units": 100}}])
-def test_an_amount_for_another_kind_of_intervention_does_not_refund_everything(served: MarketHarness, more) -> None:
-    with pytest.raises(InvalidField, match="set refund_minor_units"):
-        refund(served, **more)
+def test_an_amount_for_another_kind_of_intervention_does_not_refund_everything(served: MarketHarness) -> None:
+    amounts = [
+        {details.name: {field.name: 100}}
+        for details in InterveneRequest.DESCRIPTOR.fields
+        if details.message_type
+        for field in details.message_type.fields
+        if field.name.endswith("minor_units")
+    ]
+    assert amounts
+
+    for amount in amounts:
+        with pytest.raises(InvalidField, match="set refund_minor_units"):
+            refund(served, **amount)
 
 
 def test_only_an_earlier_adjustment_can_be_taken_back(served: MarketHarness) -> None:
