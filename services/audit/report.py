@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 
 import plotly.graph_objects as go
-from plotly.colors import qualitative
 from plotly.subplots import make_subplots
 from rich import box
 from rich.table import Column, Table
@@ -58,7 +57,7 @@ MARGIN = {"l": 20, "r": 20, "t": 40, "b": 30}
 def label_audits(audits: Mapping[tuple[str, int], Audit]) -> dict[str, Audit]:
     """Key an experiment's audits by a display name, which includes the seed if there are several."""
     has_seeds = len({seed for _, seed in audits}) > 1
-    return {f"{label}, seed {seed}" if has_seeds else label: audits[label, seed] for label, seed in sorted(audits)}
+    return {f"{label}, seed {seed}" if has_seeds else label: audit for (label, seed), audit in audits.items()}
 
 
 def print_audit(name: str, audit: Audit) -> None:
@@ -185,12 +184,12 @@ def _draw_description(description: Description) -> list[CaptionedChart]:
     return charts
 
 
-def draw_audits(audits: Mapping[str, Audit]) -> list[CaptionedChart]:
-    """Chart the audits' estimates and the distribution of pay across couriers, omitting empty charts."""
+def draw_audits(audits: Mapping[str, Audit], colours: Sequence[str] = (BLUE,)) -> list[CaptionedChart]:
+    """Chart the estimates and the distribution of pay across couriers, with one colour per audit. Omit empty charts."""
     intervals = make_subplots(1, 2, horizontal_spacing=0.24)
     couriers = go.Figure()
-    for index, (label, audit) in enumerate(audits.items()):
-        style = {"name": label, "legendgroup": label, "marker_color": qualitative.D3[index % len(qualitative.D3)]}
+    for (label, audit), colour in zip(audits.items(), colours, strict=True):
+        style = {"name": label, "legendgroup": label, "marker_color": colour}
         for column, (model, axis) in enumerate(MODELS.items(), 1):
             if audit.controls[model]:
                 trace = _draw_intervals(audit, [test for test in audit.findings if test.startswith(model)])

@@ -38,7 +38,8 @@ def build_report_page(experiment: Experiment, findings: Findings) -> Page:
     ]
 
     audits = label_audits(findings.audits)
-    audit_charts = draw_audits(audits) if audits else []
+    audit_colours = [figures.get_colour(labels.index(label)) for label, _ in findings.audits]
+    audit_charts = draw_audits(audits, audit_colours) if audits else []
     audit_sections = [part for label, audit in audits.items() for part in build_audit_sections(audit, f" ({label})")]
 
     return Page(

@@ -29,7 +29,7 @@ def draw_waits(jobs: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
     for index, label in enumerate(labels):
         values = jobs.filter((pl.col("policy") == label) & pl.col("wait_s").is_not_null())["wait_s"].to_numpy()
         if values.size:
-            figure.add_scatter(x=np.quantile(values, POINTS) / 60, y=POINTS, name=label, line_color=_get_colour(index))
+            figure.add_scatter(x=np.quantile(values, POINTS) / 60, y=POINTS, name=label, line_color=get_colour(index))
 
     figure.update_yaxes(range=[0, 1.02], tickformat=".0%")
     return figure
@@ -51,7 +51,7 @@ def draw_intervals(differences: pl.DataFrame, labels: Sequence[str]) -> go.Figur
             name=label,
             mode="markers",
             orientation="h",
-            marker={"color": _get_colour(index), "size": 9},
+            marker={"color": get_colour(index), "size": 9},
             showlegend=True,
         )
 
@@ -77,7 +77,7 @@ def draw_earnings(couriers: pl.DataFrame, labels: Sequence[str], currency: str) 
                 x=(edges[:-1] + edges[1:]) / 2,
                 y=shares,
                 name=label,
-                line_color=_get_colour(index),
+                line_color=get_colour(index),
                 line_shape="hvh",
                 fill="tozeroy",
                 fillcolor=_get_faint_colour(index),
@@ -98,7 +98,7 @@ def draw_lorenz(couriers: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
             order = np.argsort(earned / hours)
             share = np.concatenate([[0.0], np.cumsum(earned[order]) / earned.sum()])
             time = np.concatenate([[0.0], np.cumsum(hours[order]) / hours.sum()])
-            figure.add_scatter(x=POINTS, y=np.interp(POINTS, time, share), name=label, line_color=_get_colour(index))
+            figure.add_scatter(x=POINTS, y=np.interp(POINTS, time, share), name=label, line_color=get_colour(index))
 
     figure.update_xaxes(tickformat=".0%")
     figure.update_yaxes(tickformat=".0%")
@@ -115,7 +115,7 @@ def draw_hours(couriers: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
             x=[text for _, text in PHASES],
             y=shares,
             name=label,
-            marker_color=_get_colour(index),
+            marker_color=get_colour(index),
             text=[f"{share:.0%}" for share in shares],
         )
 
@@ -135,7 +135,7 @@ def draw_decisions(results: pl.DataFrame, labels: Sequence[str]) -> go.Figure:
             for kind in kinds
         ]
         names = [format_measure(kind).removeprefix("Decisions: ") for kind in kinds]
-        figure.add_bar(y=names, x=means, name=label, orientation="h", marker_color=_get_colour(index))
+        figure.add_bar(y=names, x=means, name=label, orientation="h", marker_color=get_colour(index))
 
     figure.update_yaxes(autorange="reversed")
     return figure
@@ -156,7 +156,7 @@ def draw_side_by_side(recorded: Floats, replayed: Floats, text: str) -> go.Figur
     figure = _create_figure(text, "share of completed jobs")
     middle = np.linspace(0.01, 0.99, 197)
     for index, (label, values) in enumerate((("recorded", recorded), ("predicted", replayed))):
-        figure.add_scatter(x=np.quantile(values, middle), y=middle, name=label, line_color=_get_colour(index))
+        figure.add_scatter(x=np.quantile(values, middle), y=middle, name=label, line_color=get_colour(index))
     figure.update_yaxes(range=[0, 1.02], tickformat=".0%")
     return figure
 
@@ -200,10 +200,11 @@ def _create_figure(x_title: str, y_title: str) -> go.Figure:
     return figure
 
 
-def _get_colour(index: int) -> str:
+def get_colour(index: int) -> str:
+    """Return the colour of the policy at this position in the experiment."""
     return COLOURS[index % len(COLOURS)]
 
 
 def _get_faint_colour(index: int) -> str:
-    red, green, blue = bytes.fromhex(_get_colour(index).removeprefix("#"))
+    red, green, blue = bytes.fromhex(get_colour(index).removeprefix("#"))
     return f"rgba({red},{green},{blue},0.18)"

@@ -116,6 +116,19 @@ def test_the_audit_and_the_replay_agree_on_the_take_rate_of_fares_with_tax() -> 
     assert audit.description.overall["take_rate"] == pytest.approx(replayed, abs=0.001)
 
 
+def test_a_policy_has_the_same_colour_in_the_audit_as_in_the_other_charts() -> None:
+    trace = research.generate_trace(20, 6, hours=(12, 13))
+    results = research.compare(trace, ["plain", "greedy"], seeds=2, behaviour="fixed", window="..", audit=True)
+    # The replays are too short to estimate anything, so chart the audit of a larger table instead.
+    audit = research.audit(simulate("noise", count=400)[0])
+    results.audits.update(dict.fromkeys(results.audits, audit))
+    figures = results.figures
+
+    expected = {(curve.name, curve.line.color) for curve in figures["Waiting"].data}
+    drawn = {(points.name.partition(", seed")[0], points.marker.color) for points in figures["Audit"].data}
+    assert drawn == expected
+
+
 COLUMNS = simulate(count=1)[0].columns
 CELLS = st.sampled_from(["", "0", "soon", "-1", "inf", "NaN", "1e300", "1e9", "12,50", "0001-01-01"])
 
