@@ -45,7 +45,7 @@ def list_couriers(
     limit: finding.Limit = 50,
     as_json: options.Json = False,
 ) -> None:
-    """List or search couriers. Online couriers are listed first, starting with the most recent shift."""
+    """List online couriers, starting with the most recent shift. A search also finds offline couriers."""
     courier_filter = lists_pb.CourierFilter(
         states=[finding.parse_enum_option(courier_pb.CourierState, "--state", name) for name in state or ()],
         zone=zone,
