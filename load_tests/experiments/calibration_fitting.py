@@ -202,6 +202,11 @@ def choose_rates(legs: Floats, amounts: Floats, days: Ints, start: Floats) -> Fl
     Modelled minutes depend mostly on distance, so a per-minute price can fit individual trips well yet make prices vary
     with daily traffic when real prices do not. ``days`` (n,) is each trip's day index; see ``fit_rates`` for the rest.
     """
+    by_distance = fit_rates(legs * (1, 0), amounts, start) * (1, 1, 0, 1)
+    # At a constant speed, the two columns are collinear, and rounding errors would split the price between them.
+    if np.linalg.matrix_rank(legs, rtol=1e-6) < legs.shape[1]:
+        return by_distance
+
     rates = fit_rates(legs, amounts, start)
     if np.unique(days).size < MIN_DAYS_TO_CHOOSE:
         return rates
@@ -211,7 +216,6 @@ def choose_rates(legs: Floats, amounts: Floats, days: Ints, start: Floats) -> Fl
         errors = (_compute_prices(candidate, legs) - amounts)[usable]
         return float(np.linalg.norm(np.bincount(days[usable], errors)))
 
-    by_distance = fit_rates(legs * (1, 0), amounts, start) * (1, 1, 0, 1)
     return min(rates, by_distance, key=measure_daily_error)
 
 

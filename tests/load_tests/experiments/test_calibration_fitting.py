@@ -102,6 +102,18 @@ def test_a_price_per_minute_is_kept_only_if_fares_follow_each_days_traffic(follo
     assert rates[2] == pytest.approx(50 if follows_traffic else 0, abs=1)
 
 
+@pytest.mark.parametrize("day_count", [1, 6])
+@pytest.mark.parametrize("minutes_per_km", [1.0, 3.03, 12.0])
+@pytest.mark.parametrize("start", [(250, 100, 20, 500), (0, 0, 90, 0)])
+def test_at_a_constant_speed_the_price_is_per_kilometre(day_count: int, minutes_per_km: float, start) -> None:
+    km = np.random.default_rng(1).lognormal(1, 0.8, 120)
+    legs = np.column_stack([km, km * minutes_per_km])
+
+    rates = choose_rates(legs, 400 + 600 * km, np.arange(km.size) % day_count, np.array(start, float))
+
+    assert rates[:3] == pytest.approx((400, 600, 0), rel=0.02)
+
+
 def test_unseen_days_are_spread_evenly_and_leave_half_of_the_days_to_fit() -> None:
     month = [date(2025, 11, day) for day in range(1, 31)]
     assert [day.day for day in choose_unseen_days(month, 5)] == [4, 10, 16, 22, 28]
