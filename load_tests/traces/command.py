@@ -23,7 +23,7 @@ from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
 from load_tests.traces.generated import DEFAULT_SEED, generate_day
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import open_trace
-from load_tests.traces.source import TraceSource
+from load_tests.traces.source import TraceMetadata, TraceSource
 from load_tests.traces.writing import build_sampler, write_trace
 from services.cli import options
 from services.cli.output import print_table
@@ -35,7 +35,7 @@ trace = typer.Typer(
 )
 
 TraceFile = Annotated[Path, typer.Argument(metavar="PATH", help="Trace file or directory, in any supported format.")]
-Out = Annotated[Path, typer.Argument(help="Output directory. Any trace already in it is replaced.")]
+Out = Annotated[Path, typer.Argument(help="Output directory, other than the input. A trace in it is replaced.")]
 Seed = Annotated[int, typer.Option(min=0, help="Random seed for sampling and for placing points within zones.")]
 BARS = " ▁▂▃▄▅▆▇█"
 
@@ -100,12 +100,13 @@ def convert(
 ) -> None:
     """Convert a trace or a worker's archive to Parquet tables so that other commands can load it quickly."""
     with exit_on_trace_error(), progress_bar(f"Converting {path.name}") as report:
+        replaced = _check_output(out, path)
         options = build_read_options(zones, seed, since, until)
         options = replace(options, time_zone=time_zone, position_decimals=position_decimals, day_first=day_first)
         source = open_trace(path, options, format_name, report)
         request_count = write_trace(source, out, needs_requests=True)
 
-    _print_written(source, request_count, out)
+    _print_written(source, request_count, out, replaced)
 
 
 @trace.command()
@@ -124,9 +125,10 @@ def sample(
     For a given seed, each sample is a subset of every larger one.
     """
     with exit_on_trace_error(), progress_bar(f"Sampling {path.name}") as report:
+        replaced = _check_output(out, path)
         source = open_trace(path, build_read_options(zones, seed, since, until), format_name, report)
         request_count = write_trace(source, out, build_sampler(share, seed), needs_requests=True)
-    _print_written(source, request_count, out)
+    _print_written(source, request_count, out, replaced)
 
 
 @trace.command()
@@ -147,9 +149,9 @@ def generate(
         if since_hour >= until_hour:
             raise TraceError(f"--until-hour {until_hour} must be later than --since-hour {since_hour}")
 
-        old_metadata = read_metadata(out / METADATA_FILE) if (out / METADATA_FILE).exists() else None
-        if old_metadata and old_metadata.format != "generated":
-            raise TraceError(f"{out}: contains the recorded trace {old_metadata.name!r}; choose another folder")
+        replaced = _check_output(out)
+        if replaced and replaced.format != "generated":
+            raise TraceError(f"{out}: contains the recorded trace {replaced.name!r}; choose another folder")
 
         day = generate_day(
             requests, couriers, seed, all_day=all_day, hours=(since_hour, until_hour), stops_share=stops_share
@@ -157,9 +159,7 @@ def generate(
         source = day.source()
         request_count = write_trace(source, out)
 
-    if old_metadata:
-        typer.echo(f"Replaced the trace {old_metadata.name!r}")
-    _print_written(source, request_count, out)
+    _print_written(source, request_count, out, replaced)
 
 
 def _read_zone_box(zones: Path, seed: int) -> Box:
@@ -169,7 +169,16 @@ def _read_zone_box(zones: Path, seed: int) -> Box:
     return read_zones(zones, seed).box()
 
 
-def _print_written(source: TraceSource, request_count: int, out: Path) -> None:
+def _check_output(out: Path, path: Path | None = None) -> TraceMetadata | None:
+    """Return the metadata of any trace that writing to ``out`` will replace. Refuse to replace the input, ``path``."""
+    if path is not None and path.resolve().is_relative_to(out.resolve()):
+        raise TraceError(f"{out}: contains the input; choose another folder")
+    return read_metadata(out / METADATA_FILE) if (out / METADATA_FILE).exists() else None
+
+
+def _print_written(source: TraceSource, request_count: int, out: Path, replaced: TraceMetadata | None) -> None:
+    if replaced:
+        typer.echo(f"Replaced the trace {replaced.name!r}")
     typer.echo(f"Wrote {pluralise(request_count, 'request')} from {pluralise(source.tally.rows, 'row')} to {out}")
     for line in source.tally.lines():
         typer.echo(line)

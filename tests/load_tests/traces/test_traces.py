@@ -411,3 +411,19 @@ def test_generate_reports_a_replaced_trace_and_never_replaces_a_recorded_one(tmp
     write_trace(open_trace(rides, ReadOptions()), tmp_path / "day")
     assert "contains the recorded trace" in CliRunner().invoke(trace_app, command).output
     assert len(read_trace(tmp_path / "day").requests) == 1
+
+
+@pytest.mark.parametrize("command", ["convert", "sample"])
+def test_a_command_reports_a_replaced_trace_and_never_replaces_its_input(tmp_path: Path, command: str) -> None:
+    day, link, copy = (tmp_path / name for name in ("day", "link", "copy"))
+    CliRunner().invoke(trace_app, ["generate", str(day), "--requests", "100", "--couriers", "2"])
+    link.symlink_to(day)
+
+    for same in (day, link, day / ".." / "day"):
+        done = CliRunner().invoke(trace_app, [command, str(same), str(day)])
+        assert (done.exit_code, "contains the input" in done.output) == (2, True)
+    assert len(read_trace(day).requests) == 100
+
+    arguments = [command, str(day), str(copy)]
+    assert "Replaced" not in CliRunner().invoke(trace_app, arguments).output
+    assert "Replaced the trace 'generated-100-2-" in CliRunner().invoke(trace_app, arguments).output
