@@ -7,6 +7,7 @@ import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
 
 export const DELIVERY = "JOB_KIND_DELIVERY";
+const CLIENT_ID = /^[\w.:@-]+$/;
 const POSITION = /^(-?\d+\.\d+)\s*[,; ]\s*(-?\d+\.\d+)$/;
 
 // --- Errors
@@ -200,9 +201,20 @@ async function searchClients(text, signal) {
   const { profiles = [] } = await ask("PeopleService/ListProfiles", { role: "client", text, pageSize: 6 }, signal);
   const known = profiles.map((value) => ({ title: value.displayName || value.personId, detail: value.phone, value }));
   if (!text) return known.length ? known : gettext("Type the name of your first client.");
-  const isKnown = known.some(({ title }) => title.localeCompare(text.trim(), undefined, { sensitivity: "base" }) === 0);
-  if (isKnown) return known;
+
+  const typed = text.trim();
+  const isTyped = ({ title, value }) =>
+    value.personId === typed || title.localeCompare(typed, undefined, { sensitivity: "base" }) === 0;
+  if (known.some(isTyped)) return known;
+  // A client who has only ordered through the API has no profile, and is shown by ID.
+  if (await hasOrdered(typed, signal)) return [{ title: typed, value: { personId: typed } }, ...known];
   return [...known, { title: gettext("New client: {name}", { name: text }), value: { displayName: text } }];
+}
+
+async function hasOrdered(clientId, signal) {
+  if (!CLIENT_ID.test(clientId)) return false;
+  const { jobs = [] } = await ask("OperationsService/ListJobs", { filter: { clientId }, pageSize: 1 }, signal);
+  return jobs.length > 0;
 }
 
 // --- Job kinds

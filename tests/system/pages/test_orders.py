@@ -313,6 +313,25 @@ async def test_a_profile_that_arrives_late_leaves_the_focus_where_the_shop_types
     await expect(start).to_be_focused()
 
 
+async def test_a_client_who_has_only_ordered_through_the_api_is_not_offered_as_new(visit: Visit) -> None:
+    pickup, dropoff = to_place(beside(ALDOSA, 0.2, 1)), to_place("Carrer Major 7a")
+    spec = job_pb.JobSpec(kind=types_pb.JOB_KIND_DELIVERY, pickup=pickup, dropoff=dropoff)
+    await visit.operator.call(PlaceJobRequest(client_id="app-user", spec=spec))
+
+    await visit.sign_in("operator", "ola")
+    await visit.press("New order")
+    await visit.page.get_by_role("combobox", name="Client").fill("app-user")
+    await expect(visit.page.locator("li[role=option]")).to_have_text(["app-user"])
+
+    await visit.page.keyboard.press("Enter")
+    await visit.choose("Pickup", "cafe nur", "Cafè Núria")
+    await visit.choose("Drop-off", "major 7a", "Carrer Major 7a")
+    await expect(visit.page.locator(".price strong")).to_be_visible()
+    await visit.press("Place the order")
+    await expect(visit.page.get_by_role("dialog")).to_contain_text(re.compile(r"#\d+ is placed"))
+    assert len(await visit.jobs("app-user")) == 2
+
+
 async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: Visit) -> None:
     page = visit.page
     await page.route("**/maplibre-gl.js", lambda route: route.abort())  # the form works without its map
