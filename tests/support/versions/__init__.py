@@ -17,7 +17,12 @@ In 0.5.0, ten couriers have driven in slow traffic, so the snapshot contains lea
 1.4. Pay per km has fallen from $1.10 to $1.00, and $1.25 is announced for the next day. Two rides, Cy's open ride and a
 tip follow the snapshot. The stored audit has too little data for any of its six tests, and report.json is an evaluation
 that covers the pay cut. "next_ride" in expected.json has the ETAs of a ride placed at the time of the last event.
-backup-folders.txt contained an absolute path, so it was removed from both archives and from the manifest.
+
+In 0.6.0, most of 41 cars are busy, so the `rides` preset has narrowed the pickup radius and kept two rides from Di. Bo
+has done two rides, and Ann got $2.50 back for the first. Rae took a ride from the station, where Flo and Gus are still
+queuing. Cy's open ride and a tip follow the snapshot.
+
+From 0.5.0 on, backup-folders.txt contained an absolute path, so it was removed from the archives and the manifests.
 """
 
 from __future__ import annotations
@@ -30,6 +35,7 @@ import asyncpg
 V0_3_0 = Path(__file__).with_name("0.3.0")
 V0_4_0 = Path(__file__).with_name("0.4.0")
 V0_5_0 = Path(__file__).with_name("0.5.0")
+V0_6_0 = Path(__file__).with_name("0.6.0")
 
 
 async def load_dump(connection: asyncpg.Connection, path: Path) -> None:

@@ -47,15 +47,15 @@ from services.edge.auth.issuing import load_development_issuer
 from services.local.postgres import EmbeddedPostgres
 from services.worker.recovery.snapshots import restore_latest
 from tests.support.clients import next_of
-from tests.support.kit import HERE, THERE, MarketHarness, north
+from tests.support.kit import HERE, THERE, MarketHarness, in_queue, north
 from tests.support.logs import violations
 from tests.support.market.offers import why
 from tests.support.market.scheduling import confirm, until_pickup
 from tests.support.market_folder import MarketFolder
-from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, load_dump
+from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, V0_6_0, load_dump
 from tests.system.in_process import NO_LIMITS, ServerTask, new_database
 
-VERSIONS = {"0.3.0": V0_3_0, "0.4.0": V0_4_0, "0.5.0": V0_5_0}
+VERSIONS = {"0.3.0": V0_3_0, "0.4.0": V0_4_0, "0.5.0": V0_5_0, "0.6.0": V0_6_0}
 every_version = pytest.mark.parametrize("version", VERSIONS)
 every_source = pytest.mark.parametrize("source", ["snapshot", "events alone"])
 
@@ -311,6 +311,27 @@ async def test_the_figures_of_the_issued_report_verify(directory: Directory) -> 
     folder = MarketFolder(directory.path)
     printed = await folder.gig("report", "verify", report, "--figures-only", "--database-url", directory.dsn)
     assert f"agrees with events 1 to {directory.expected['events']} " in printed
+
+
+@pytest.mark.parametrize("version", ["0.6.0"])
+@every_source
+async def test_the_refund_and_the_open_ride_carry_over(directory: Directory) -> None:
+    async with (
+        directory.server() as server,
+        directory.operator(server) as operator,
+        directory.courier(server, "cy") as cy,
+    ):
+        job = await operator.job(directory.expected["job_ids"]["refunded"])
+        assert job.money.refunded_minor_units == directory.expected["refunded"]
+        await complete_the_ride(directory, operator, cy)
+
+    assert violations(await directory.events()) == []
+
+
+@pytest.mark.parametrize("version", ["0.6.0"])
+@every_source
+async def test_the_zone_queue_keeps_its_order(directory: Directory, recovered: MarketHarness) -> None:
+    assert in_queue(recovered.market, "station") == directory.expected["zone_queue"]
 
 
 @every_version
