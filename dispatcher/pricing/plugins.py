@@ -32,7 +32,7 @@ class PricingProblem:
             minor units.
         pay_rates: The policy's pay tariff, with the same fields.
         surge_percent: The policy's multiplier at the pickup, where 100 means no surge.
-        demand: The smoothed count of jobs of this kind within the surge radius; 0 if the policy has no ``surge`` table.
+        demand: The smoothed count of nearby jobs of this kind, weighted by distance; 0 without a ``surge`` table.
         supply: The corresponding count of free couriers.
     """
 

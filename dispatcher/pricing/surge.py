@@ -9,7 +9,7 @@ from typing import TypeAlias
 import numpy as np
 
 from dispatcher.core.times import duration_us
-from geo.positions.cells import find_cells_within
+from geo.positions.cells import build_kernel
 from geo.units import Floats, Ints, encode_deltas, to_int_column
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
@@ -56,14 +56,16 @@ class SurgeField:
         return max(self.surging[cell][KINDS.index(kind)] for kind in kinds)
 
     def count_nearby(self, cell: int, kind: Kind, policy: policy_pb.SurgePolicy) -> tuple[float, float]:
-        """Return the smoothed demand (jobs) and supply (couriers) within the policy's radius of a cell."""
+        """Return the smoothed demand (jobs) and supply (couriers) around a cell, weighted by distance."""
         # This runs for every surge-priced job, so use binary search, which is several times faster than np.isin.
-        near_cells = find_cells_within(cell, _get_radius_m(policy))
+        near_cells, weights = build_kernel(cell, _get_radius_m(policy))
         columns = self.cells.searchsorted(near_cells)
-        columns = columns[columns < self.cells.searchsorted(near_cells, side="right")]
+        is_known = columns < self.cells.searchsorted(near_cells, side="right")
+        columns = columns[is_known]
+        weights = weights[is_known]
 
         row = KINDS.index(kind)
-        return int(self.demand[row, columns].sum()) / SCALE, int(self.supply[row, columns].sum()) / SCALE
+        return float(self.demand[row, columns] @ weights) / SCALE, float(self.supply[row, columns] @ weights) / SCALE
 
 
 def tick(
@@ -71,9 +73,10 @@ def tick(
 ) -> events_pb.SurgeUpdated:
     """Compute the next surge field and return it as an event.
 
-    Demand D and supply S are exponentially smoothed over time and summed within the policy's radius. The multiplier is
-    1 + sensitivity × (D / (S + prior_couriers) - balance), where the prior stabilises the ratio for small counts. The
-    result is rounded to the step size, clamped between the floor and cap, and can move by at most max_change per tick.
+    Demand D and supply S are exponentially smoothed over time, and summed over the nearby cells with the weights from
+    ``build_kernel``. The multiplier is 1 + sensitivity × (D / (S + prior_couriers) - balance), where the prior
+    stabilises the ratio for small counts. The result is rounded to the step size, clamped between the floor and cap,
+    and can move by at most max_change per tick.
     See docs/concepts/policy.md for the sources behind these limits.
 
     Args:
@@ -91,7 +94,7 @@ def tick(
     old_counts = _align(np.concatenate([before.demand, before.supply]), before.cells, sources)
     counts = _smooth(old_counts, raw_counts * SCALE, _compute_old_weight(before, policy, now_us))
 
-    cells, nearby_counts = _sum_within(sources, counts, _get_radius_m(policy))
+    cells, nearby_counts = _spread(sources, counts, _get_radius_m(policy))
     old_percent = _align(before.percent, before.cells, cells, NO_SURGE_PERCENT)
     kinds = len(KINDS)
     percent = _compute_multipliers(nearby_counts[:kinds], nearby_counts[kinds:], old_percent, policy)
@@ -159,22 +162,23 @@ def _smooth(old_counts: Ints, new_counts: Ints, old_weight: float) -> Ints:
     return counts
 
 
-def _sum_within(sources: Ints, counts: Ints, radius_m: int) -> tuple[Ints, Floats]:
-    """Add each source cell's counts to every cell within the radius.
+def _spread(sources: Ints, counts: Ints, radius_m: int) -> tuple[Ints, Floats]:
+    """Add each source cell's counts to the cells around it, weighted by distance.
 
     Returns:
         The source cells and all affected cells in ascending order, shape (n,), and their totals, shape (rows, n).
     """
     has_count = counts.any(axis=0)
-    discs = [find_cells_within(cell, radius_m) for cell in sources[has_count].tolist()]
-    if not discs:
+    kernels = [build_kernel(cell, radius_m) for cell in sources[has_count].tolist()]
+    if not kernels:
         return sources, np.zeros(counts.shape)
 
+    discs, weights = zip(*kernels, strict=True)
     reached = np.concatenate(discs)
     cells = _union(sources, reached)
     columns = cells.searchsorted(reached)
-    weights = counts[:, has_count].repeat([disc.size for disc in discs], axis=1)
-    return cells, np.array([np.bincount(columns, row, cells.size) for row in weights])
+    shares = counts[:, has_count].repeat([disc.size for disc in discs], axis=1) * np.concatenate(weights)
+    return cells, np.array([np.bincount(columns, row, cells.size) for row in shares])
 
 
 def _union(*cells: Ints) -> Ints:

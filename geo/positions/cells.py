@@ -14,8 +14,10 @@ from geo.units import Bools, Floats, Ints, Point
 
 # Each cell covers about 5 square kilometres, which reveals a neighbourhood but not an address.
 AREA_RESOLUTION = 7
-# Maximum search radius, in cell edge lengths. This limits a search to about 500 cells.
-MAX_DISC_EDGES = 20
+# Maximum kernel radius, in cell edge lengths. This limits a kernel to about 1,000 cells.
+MAX_KERNEL_EDGES = 20
+# Kernel weights are multiples of one over this number, so that weighted sums are exact in any order.
+WEIGHT_STEPS = 256
 CELL_NAME = re.compile("8[0-9a-f]{14}")
 
 
@@ -119,21 +121,34 @@ class CellCache:
         return cells
 
 
-@lru_cache(maxsize=16_384)
-def find_cells_within(cell: int, metres: float) -> Ints:
-    """Return the cells within ``metres`` of a cell, measured centre to centre, shape (n,), int64, read-only.
-
-    The result includes the cell itself. The distance is capped at MAX_DISC_EDGES edge lengths.
-    """
-    edge_m = h3.average_hexagon_edge_length(h3_int.get_resolution(cell), "m")
-    metres = min(metres, MAX_DISC_EDGES * edge_m)
+def find_cells_within(cell: int, metres: float) -> dict[int, float]:
+    """Return the distance to each cell within ``metres`` of a cell, centre to centre, including the cell itself."""
     # Each ring of regular hexagons adds at least 1.65 radii. Use less, because H3 cells are slightly distorted.
     rings = ceil(metres / (1.3 * radius_m(cell)))
 
     centre = cell_centre(cell)
     candidates = sorted(h3_int.grid_disk(cell, rings))
-    cells = np.array(
-        [other for other in candidates if h3.great_circle_distance(centre, cell_centre(other), "m") <= metres], np.int64
-    )
-    cells.flags.writeable = False
-    return cells
+    distances = {other: h3.great_circle_distance(centre, cell_centre(other), "m") for other in candidates}
+    return {other: distance for other, distance in distances.items() if distance <= metres}
+
+
+@lru_cache(maxsize=16_384)
+def build_kernel(cell: int, metres: float) -> tuple[Ints, Floats]:
+    """Return the cells around a cell, and weights that fall smoothly from 1 to 0 with distance.
+
+    The weight is 1 - distance² / (2 × radius²), which is the Epanechnikov kernel (Theory of Probability and Its
+    Applications 14, 1969). It ends at √2 radii, and has the same total weight as a flat disc with that radius.
+
+    Args:
+        cell: The cell at the centre.
+        metres: The radius, which is capped at MAX_KERNEL_EDGES edge lengths.
+
+    Returns:
+        The cells in ascending order and their weights, both shape (n,). They are cached, so do not modify them.
+    """
+    edge_m = h3.average_hexagon_edge_length(h3_int.get_resolution(cell), "m")
+    support_m = sqrt(2) * max(min(metres, MAX_KERNEL_EDGES * edge_m), 1)
+
+    distances = find_cells_within(cell, support_m)
+    weights = 1 - (np.array(list(distances.values())) / support_m) ** 2
+    return np.array(list(distances), np.int64), np.rint(weights * WEIGHT_STEPS) / WEIGHT_STEPS

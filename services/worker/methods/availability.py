@@ -133,7 +133,7 @@ class AvailabilityByArea:
         pickup = job.stops[FIRST].place.position
         area = cell_at(pickup.latitude, pickup.longitude, RESOLUTION)
         # The centres of adjacent cells are about two radii apart.
-        for neighbour in set(find_cells_within(area, 2.5 * radius_m(area)).tolist()) - {area}:
+        for neighbour in find_cells_within(area, 2.5 * radius_m(area)).keys() - {area}:
             latitude, longitude = cell_centre(neighbour)
             centre = types_pb.Position(latitude=latitude, longitude=longitude)
             estimate = self._estimate(market, centre, job.kind, now_us)
