@@ -30,6 +30,11 @@ SPEED_MPS = 5.5
 METRES_PER_DEGREE = 111_195
 DEGREES_PER_UNIT = 60 * SPEED_MPS / CIRCUITY / METRES_PER_DEGREE
 LATE_AFTER = timedelta(minutes=1)
+# Our planner's safety margins; see "Planning booked jobs" in docs/matching.md.
+MIN_MARGIN = timedelta(minutes=2)
+MAX_MARGIN = timedelta(minutes=10)
+WINDOW_SHARE = 0.05
+TOUR_SLACK = 0.1
 
 Row = dict[str, Any]
 
@@ -190,12 +195,30 @@ def plan(day: Day, legs_m: np.ndarray) -> list[list[int]]:
     return visits.groupby("vehicle_id")["location_index"].agg(list).tolist()
 
 
+def add_margins(order: Row) -> Row:
+    """Return an order with each deadline brought forward by the safety margin that our planner keeps."""
+    order = dict(order)
+    for stop in STOPS:
+        if due := order.get(f"{stop}_before"):
+            opens = max(order.get(f"{stop}_after") or START, START)
+            margin = MIN_MARGIN
+            if order["kind"] != "ride":
+                in_transit = due - max(opens, order.get("pickup_after") or opens)
+                margin = max(MIN_MARGIN, min(WINDOW_SHARE * (due - opens), MAX_MARGIN), TOUR_SLACK * in_transit)
+            order[f"{stop}_before"] = max(due - margin, opens)
+    return order
+
+
 def compare(day: Day) -> Row:
-    """Return the orders served and the distance from the depot to each route's last stop, for both systems."""
+    """Return the orders served and the distance from the depot to each route's last stop.
+
+    The columns are for our dispatch, for VROOM, and for VROOM with our safety margins.
+    """
     legs_m = compute_legs_m(day)
     ours, late = dispatch(day)
     row: Row = {"orders": len(day.orders), "couriers": day.couriers, "late": late}
-    for prefix, routes in ("", ours), ("vroom_", plan(day, legs_m)):
+    with_margins = replace(day, orders=[add_margins(order) for order in day.orders])
+    for prefix, routes in ("", ours), ("vroom_", plan(day, legs_m)), ("margins_", plan(with_margins, legs_m)):
         row[f"{prefix}served"] = sum(map(len, routes)) // 2
         row[f"{prefix}km"] = sum(legs_m[[-1, *route[:-1]], route].sum() for route in routes) / 1000
     return row
@@ -208,7 +231,7 @@ def main(folder: Annotated[Path, typer.Argument(help=f"A directory with {', '.jo
 
     days = build_days(*(folder / name for name in INSTANCES))
     rows = [{"day": name} | compare(day) for name, day in track(days.items(), "Comparing", transient=True)]
-    with pl.Config(tbl_cols=-1, tbl_width_chars=130, float_precision=1, tbl_hide_column_data_types=True):
+    with pl.Config(tbl_cols=-1, tbl_width_chars=160, float_precision=1, tbl_hide_column_data_types=True):
         print(pl.DataFrame(rows))
 
 

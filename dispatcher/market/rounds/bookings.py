@@ -63,9 +63,7 @@ def belongs_to_plan(state: MarketState, job: job_pb.Job, row: QueuedJob, now_us:
     # Jobs in a queue zone are allocated by its queue, and meals need the route search.
     is_plannable = job.kind == types_pb.JOB_KIND_RIDE or job.goods == types_pb.GOODS_EXPRESS
     is_free = row.queue_zone == MISSING and not job.reservation.offer_id
-    urgent_from_us = row.ready_us
-    if state.policy.matching.plan_open_windows:
-        urgent_from_us = max(urgent_from_us, timestamp_us(job.stops[FIRST].before))
+    urgent_from_us = max(row.ready_us, timestamp_us(job.stops[FIRST].before))
     return is_plannable and job.is_booking and is_free and now_us < urgent_from_us
 
 

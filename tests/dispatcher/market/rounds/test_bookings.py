@@ -283,11 +283,10 @@ def test_a_parcel_that_is_ready_only_after_its_deadline_is_still_offered() -> No
     assert [job.job_id for job in wait_for_offer(harness).jobs] == ["job"]
 
 
-@pytest.mark.parametrize(
-    ("plans_open_windows", "after_s", "is_planned"), [(True, 300, True), (True, 700, False), (False, 300, False)]
-)
-def test_a_booking_stays_in_the_plan_while_its_pickup_window_is_open(plans_open_windows, after_s, is_planned) -> None:
-    harness = market(changes=f"matching.plan_open_windows = {str(plans_open_windows).lower()}")
+@pytest.mark.parametrize("changes", ["", "matching.plan_open_windows = false"], ids=["default", "an old policy"])
+@pytest.mark.parametrize(("after_s", "is_planned"), [(300, True), (700, False)])
+def test_a_booking_stays_in_the_plan_while_its_pickup_window_is_open(changes, after_s, is_planned) -> None:
+    harness = market(changes=changes)
     book(harness, pickup_before=timestamp(harness.now + 4200 * SECOND))
     harness.wait(3600 + after_s)
     harness.online("bo", north(1000))
