@@ -10,12 +10,11 @@ import numpy as np
 from dispatcher.core.formatting import format_choice
 from dispatcher.core.times import timestamp_us
 from dispatcher.explain.sentences import compare_costs
-from dispatcher.languages import ENGLISH, N_
+from dispatcher.languages import N_
 from dispatcher.market import Market, PositionDelta, Round, queries
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.rounds.decide import get_chosen_couriers
 from dispatcher.market.rounds.filter_counts import filter_to_proto
-from dispatcher.market.rounds.waits import describe_narrowed_reach
 from dispatcher.market.state.quarantine import QuarantinedItems
 from geo.units import Ints
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -24,7 +23,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from matching.edges.costs import TERMS
 from matching.edges.graph import Candidates
-from matching.filters.registry import FILTERS, EligibilityFilter
+from matching.filters.registry import FILTERS, EligibilityFilter, PickupLimit
 from matching.problem import Problem
 from matching.solve.candidates import find_eligible_pairs
 from matching.solve.round import hash_candidates, prepare, solve
@@ -37,6 +36,7 @@ PLANNED_FOR_YOU = N_(
     "The job was planned for you, but it was not yet time to leave. A plan can change until the offer."
 )
 PLANNED_FOR_ANOTHER = N_("You were compared, but the job was planned for another courier.")
+NOT_RECOMPUTABLE = "We can no longer work out the reason for this round, for example because the software has changed."
 
 
 @dataclass(slots=True, kw_only=True)
@@ -102,6 +102,8 @@ class Reruns:
             return "the job already had an open offer"
         if result.sentence == PLANNED_FOR_YOU:
             return "the job was planned for you"
+        if result.sentence == NOT_RECOMPUTABLE:
+            return "we can no longer work out the reason"
         if result.gate:  # the eligibility filter that removed the courier
             return f"you were excluded by the filter {format_choice(offer_pb.EligibilityFilter, result.gate)!r}"
         return (
@@ -119,9 +121,10 @@ class Reruns:
         as_of = timestamp_us(body.as_of)
         matching_round = market.open_round(positions, as_of, QuarantinedItems.from_round(body))
 
-        candidates = None
+        candidates = digest = None
         if matching_round is not None:
-            candidates, result.verified = _recompute(matching_round, body)
+            candidates, digest, has_same_choice = _recompute(matching_round, body)
+            result.verified = digest == body.eligible_digest and has_same_choice
 
         if self.job_id in body.set_aside_job_ids:
             result.sentence = "The job was left out of this round because of an error."
@@ -153,16 +156,18 @@ class Reruns:
             result.sentence = PLANNED_FOR_YOU
             return result
 
+        # Everything above is in the log. The rest would be a guess if the candidates are not the original ones.
+        if digest != body.eligible_digest:
+            result.sentence = NOT_RECOMPUTABLE
+            return result
+
         edge = _find_cheapest_edge(candidates, job_index, courier_index)
         if edge is None:
-            problem = matching_round.problem
             pair_problem = market.build_pair_problem(self.job_id, self.courier_id, positions, as_of)
-            pair_problem = replace(pair_problem, max_reach_s=problem.reach_s().item(job_index), widest_reach_s=0.0)
-            removed_by = _find_removing_filter(pair_problem, candidates.removed[job_index])
+            problem = matching_round.problem
+            removed_by = _find_removing_filter(problem, candidates, job_index, courier_index, pair_problem)
             result.gate = filter_to_proto(removed_by)
             result.sentence = f"You were not compared: {FILTERS[removed_by].why_no_offer}."
-            if removed_by is EligibilityFilter.REACH:
-                result.sentence = f"{result.sentence} {describe_narrowed_reach(problem, job_index, ENGLISH)}".rstrip()
             return result
 
         result.cost = int(candidates.cost[edge])
@@ -202,27 +207,23 @@ class Reruns:
             result.sentence = PLANNED_FOR_ANOTHER if planned_numbers else "The job did not fit into any courier's run."
 
 
-def _recompute(matching_round: Round, body: events_pb.RoundSettled) -> tuple[Candidates, bool]:
-    """Recompute a round. Return its candidates and whether the candidates, assignments and plan match the log."""
+def _recompute(matching_round: Round, body: events_pb.RoundSettled) -> tuple[Candidates, int, bool]:
+    """Recompute a round. Return its candidates, their digest, and whether the assignments and plan match the log."""
     if body.status == events_pb.ROUND_STATUS_FALLBACK:
         # The log does not record the stage at which the solver failed.
         candidates = find_eligible_pairs(matching_round.problem)
-        return candidates, hash_candidates(candidates) == body.eligible_digest
+        return candidates, hash_candidates(candidates), True
 
     if body.matcher:
         # A plugin's code is not in the log, so only its input can be recomputed.
         prepared = prepare(matching_round.problem)
-        return prepared.candidates, prepared.digest == body.eligible_digest
+        return prepared.candidates, prepared.digest, True
 
     assignment = solve(matching_round.problem)
     assigned_numbers, plan = get_chosen_couriers(matching_round, assignment)
     logged_plan = dict(zip(body.planned_job_ids, body.planned_numbers, strict=False))
-    is_same = (
-        assignment.digest == body.eligible_digest
-        and assigned_numbers == body.assigned_numbers[:]
-        and plan == logged_plan
-    )
-    return assignment.candidates, is_same
+    has_same_choice = assigned_numbers == body.assigned_numbers[:] and plan == logged_plan
+    return assignment.candidates, assignment.digest, has_same_choice
 
 
 def _has_offer(market: Market, job_id: str, courier_id: str) -> bool:
@@ -271,17 +272,23 @@ def _find_cheapest_edge(candidates: Candidates, job_index: int, courier_index: i
     return int(edges[np.argmin(candidates.cost[edges])])
 
 
-def _find_removing_filter(pair_problem: Problem, removed_counts: Ints) -> EligibilityFilter:
-    """Return the filter that excluded the courier, given how many couriers each filter excluded in the round.
+def _find_removing_filter(
+    problem: Problem, candidates: Candidates, job_index: int, courier_index: int, pair_problem: Problem
+) -> EligibilityFilter:
+    """Return the filter that excluded a courier from a job. ``pair_problem`` contains only these two.
 
-    If the courier passes every filter in isolation, the cause is a zone queue, the time limit or nearer couriers.
+    If the pair passes every filter in isolation, the cause depends on the other couriers: the courier's pickup limit, a
+    zone queue, the time limit or nearer couriers.
     """
     removed_alone = find_eligible_pairs(pair_problem).removed[0]
     if removed_alone.any():
         return next(number for number in FILTERS if removed_alone[number])
 
+    if PickupLimit(problem).removes(np.array([job_index]), np.array([courier_index])).size:
+        return EligibilityFilter.PICKUP_LIMIT
+
     for round_filter in (EligibilityFilter.QUEUE, EligibilityFilter.TRUNCATED):
-        if removed_counts[round_filter]:
+        if candidates.removed[job_index, round_filter]:
             return round_filter
     return EligibilityFilter.NEAREST
 

@@ -20,7 +20,7 @@ from dispatcher.core.times import SECOND, duration_us
 from dispatcher.explain.guarantees import describe_guarantees, describe_wage, describe_wage_rules
 from dispatcher.languages import ENGLISH, N_, Language, quantities, reasons
 from dispatcher.languages.quantities import format_amount
-from dispatcher.policy.defaults import DAY_S, QUEUE_RETURN_US
+from dispatcher.policy.defaults import DAY_S, QUEUE_RETURN_US, has_pickup_limits
 from dispatcher.pricing.tariffs import (
     TRIP_TERMS,
     explain_distance_band,
@@ -101,7 +101,7 @@ def _build_topics(policy: policy_pb.Policy, language: Language, is_mixed: bool, 
             language.gettext(automated_decisions),
             language.gettext(hidden_ratings, time=_format_duration(policy.ratings.window, language)),
         ],
-        [*_describe_matching(policy, language, today), *_describe_adaptive_reach(policy.matching, language)],
+        [*_describe_matching(policy, language, today), *_describe_pickup_limits(policy.matching, language)],
         list(_describe_declining(policy, language)),
         *_build_pay_topics(policy, language, is_mixed, today),
         [language.gettext(held_payments)],
@@ -198,21 +198,13 @@ def _describe_matching(policy: policy_pb.Policy, language: Language, today: str)
         yield language.gettext(message, seconds=quantities.format_number(weights.income_gap, language))
 
 
-def _describe_adaptive_reach(matching: policy_pb.MatchingPolicy, language: Language) -> Iterator[str]:
-    adaptive = matching.adaptive_reach
-    if 0 < adaptive.min_fraction < 1:
+def _describe_pickup_limits(matching: policy_pb.MatchingPolicy, language: Language) -> Iterator[str]:
+    if has_pickup_limits(matching):
         message = N_(
-            "When at least {count} couriers are working and fewer than {share} of them are available, you may be "
-            "offered only nearer jobs. The limit for the drive to a new job's pickup falls from {usual} to as "
-            "little as {radius}, and rises while the job waits. Bookings and queue zones are exempt."
+            "When at least {count} couriers are working, you may not be offered a ride if waiting for a nearer one "
+            "is likely to take less time than driving to it."
         )
-        yield language.gettext(
-            message,
-            count=adaptive.min_couriers,
-            share=quantities.format_percent(100 * adaptive.available_share, language),
-            usual=_format_duration(matching.max_reach, language),
-            radius=language.duration(adaptive.min_fraction * duration_us(matching.max_reach) / SECOND),
-        )
+        yield language.gettext(message, count=matching.adaptive_reach.min_couriers)
 
 
 def describe_cost_rules(policy: policy_pb.Policy, language: Language = ENGLISH, today: str = "") -> list[str]:

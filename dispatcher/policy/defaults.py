@@ -159,6 +159,11 @@ def _fill_in_seconds(section: Message, **defaults_s: int) -> None:
 HOME_M = 250
 
 
+def has_pickup_limits(matching: policy_pb.MatchingPolicy) -> bool:
+    """Return whether idle couriers may wait for a nearer ride. The deprecated ``min_fraction = 1`` means no."""
+    return matching.HasField("adaptive_reach") and matching.adaptive_reach.min_fraction != 1
+
+
 def home_m(policy: policy_pb.Policy) -> int:
     """Return the radius around a courier's home within which clients see only coarse positions, in metres."""
     if policy.client_view.HasField("home_metres"):

@@ -32,6 +32,12 @@ from matching.terms import COST_TERMS, GROWTH_PERIOD_S, MAX_GROWTH_S
 # Maximum number of pickups used to estimate the return trip, sampled evenly from the waiting jobs.
 SAMPLED_PICKUPS = 32
 
+# Leaving a low-priority job unmatched costs this share of the usual penalty. Even a full bundle of them weighs less
+# than one normal job.
+LOW_PRIORITY_SHARE = 0.2
+# A low-priority job has a negative age, of at most this many seconds.
+MAX_NEGATIVE_AGE_S = 86_400
+
 TERMS = tuple(COST_TERMS)
 # Costs are integers, in milliseconds of pickup time.
 MILLI = 1000
@@ -298,7 +304,10 @@ def compute_unmatched_s(problem: Problem) -> Floats:
     """
     weights = problem.weights
     jobs = problem.jobs
-    seconds = weights.unmatched + weights.job_age * jobs.age_s
+    # A low-priority job has to yield even if the policy gives little or no weight to age.
+    min_weight = (1 - LOW_PRIORITY_SHARE) * weights.unmatched / MAX_NEGATIVE_AGE_S
+    age_weight = np.where(jobs.age_s < 0, max(weights.job_age, min_weight), weights.job_age)
+    seconds = weights.unmatched + age_weight * jobs.age_s
 
     if _has_promises(problem) and len(problem.couriers):
         fastest = problem.rides().at_pace(np.arange(len(jobs)), problem.couriers.pace.min(keepdims=True))

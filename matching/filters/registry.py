@@ -27,6 +27,7 @@ from matching.filters.checks import (
     Routes,
     Violation,
 )
+from matching.filters.pickup_limits import compute_pickup_limits_s
 from matching.loads import DIMENSIONS, can_carry
 from matching.problem import MISSING, TOLERANCE_S, Bools, Problem, Rides
 from matching.schedule import schedule_orders
@@ -52,6 +53,7 @@ class EligibilityFilter(IntEnum):
     SHIFT_END = 6
     RESERVED = 14
     PROMISE = 12
+    PICKUP_LIMIT = 15
     NEAREST = 7
     TRUNCATED = 13
 
@@ -438,6 +440,31 @@ def _get_times_at(served_s: Floats, point: Ints) -> Floats:
     return np.where(point == MISSING, 0.0, np.take_along_axis(served_s, np.maximum(point, 0), axis=2))
 
 
+class PickupLimit(PairFilter):
+    """Driving to the pickup takes no longer than waiting for a nearer ride. Proposed plans are exempt."""
+
+    number = EligibilityFilter.PICKUP_LIMIT
+    why_job_waits = "likely to get a nearer ride soon"
+    why_no_offer = "waiting for a nearer ride was likely to take less time than driving to this one"
+
+    def matters(self) -> bool:
+        return self.problem.recent_rides is not None
+
+    def removes(self, job: Ints, courier: Ints) -> Ints:
+        start = self.couriers.latitude[courier], self.couriers.longitude[courier]
+        _, pickup_s = self.problem.legs(courier, *start, self.jobs.latitude[job], self.jobs.longitude[job])
+        return np.flatnonzero(self._applies_to[job] & (pickup_s > self._limit_s[courier] + TOLERANCE_S))
+
+    @property
+    def _applies_to(self) -> Bools:
+        recent = self.problem.recent_rides
+        return np.zeros(len(self.jobs), bool) if recent is None else recent.applies_to
+
+    @cached_property
+    def _limit_s(self) -> Floats:
+        return compute_pickup_limits_s(self.problem)
+
+
 class Nearest(Filter):
     """The courier is among the ``candidates_per_job`` nearest eligible couriers. Enforced by the search."""
 
@@ -477,6 +504,7 @@ FILTERS = _build_registry(
     ShiftEnd,
     Reserved,
     Promise,
+    PickupLimit,
     Nearest,
     Truncated,
 )

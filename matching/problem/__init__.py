@@ -4,7 +4,7 @@ from geo.units import Bools
 from matching.problem.columns import MISSING, SKILLS_PER_WORD, TOLERANCE_S, Capabilities, Columnar, Masks
 from matching.problem.couriers import Couriers, Plans
 from matching.problem.jobs import JobStops, OpenJobs, Rides
-from matching.problem.problem import Bookings, Commitment, Exclusions, Insertion, Problem, Sharing, Solver
+from matching.problem.problem import Bookings, Commitment, Exclusions, Insertion, Problem, RecentRides, Sharing, Solver
 from matching.terms import Weights
 
 __all__ = [
@@ -24,6 +24,7 @@ __all__ = [
     "OpenJobs",
     "Plans",
     "Problem",
+    "RecentRides",
     "Rides",
     "Sharing",
     "Solver",

@@ -132,12 +132,27 @@ class Bookings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RecentRides:
+    """The rides from which couriers' pickup limits are estimated; see ``filters.pickup_limits``.
+
+    Attributes:
+        latitude, longitude (rides,): The pickups of the rides requested in the last ``window_s`` seconds.
+        applies_to (jobs,): Whether each open job is subject to the limits.
+    """
+
+    latitude: Floats
+    longitude: Floats
+    window_s: float
+    applies_to: Bools
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:
     """The input to a round. The same problem always produces the same assignment.
 
     Attributes:
         candidates_per_job: The number of couriers to compare per job. All must be within reach; see ``reach_s``.
-        reach_fraction: The fraction of the reach that applies in this round, for all jobs or for each (jobs,).
+        recent_rides: If set, idle couriers skip the pickups that take longer than waiting for a nearer ride.
         at_s: The round's Unix time in seconds, used for time-dependent travel times.
         keep_promises: Whether to forbid pooling that would make an otherwise on-time stop late.
         tour_slack: The fraction of the time until a parcel's deadline to keep in reserve for delays.
@@ -165,7 +180,7 @@ class Problem:
     keep_promises: bool = False
     tour_slack: float = 0.0
     widest_reach_s: float = 0.0
-    reach_fraction: Floats | float = 1.0
+    recent_rides: RecentRides | None = None
     budget_s: float = 1.0
     stop_after_s: float = np.inf
     truncated: Ints = field(default_factory=lambda: np.zeros(0, np.int64))
@@ -190,10 +205,9 @@ class Problem:
     def reach_s(self) -> Floats:
         """Return each job's reach, the maximum allowed travel time to its pickup, shape (jobs,).
 
-        This is ``max_reach_s`` plus the time elapsed since the requested pickup, capped at ``widest_reach_s``, and
-        scaled by ``reach_fraction``.
+        This is ``max_reach_s`` plus the time elapsed since the requested pickup, capped at ``widest_reach_s``.
         """
-        return self.reach_fraction * compute_reach_s(self.jobs.ready_in_s, self.max_reach_s, self.widest_reach_s)
+        return compute_reach_s(self.jobs.ready_in_s, self.max_reach_s, self.widest_reach_s)
 
     def early_s(self) -> Floats:
         """Return how far ahead of the estimated ready time a courier should reach each pickup, shape (jobs,).
@@ -222,6 +236,6 @@ class Problem:
 
 
 def compute_reach_s(ready_in_s: Floats, max_reach_s: float, widest_reach_s: float) -> Floats:
-    """Compute each job's full reach, before ``Problem.reach_fraction``, from its ready time."""
+    """Compute each job's reach, as ``Problem.reach_s`` does, from its ready time."""
     waited_s = np.maximum(-ready_in_s, 0)
     return np.minimum(max_reach_s + waited_s, max(widest_reach_s, max_reach_s))

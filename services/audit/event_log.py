@@ -48,7 +48,7 @@ TERM_BY_COLUMN = {
 # The itemised price lines that depend on the job alone.
 SURCHARGES = frozenset({ZONE, PARCELS, WEIGHT, URGENT, STOPS})
 PLANNED = "part of a longer route"
-NOT_REPRODUCIBLE = "round not reproducible (is --roads missing?)"
+NOT_REPRODUCIBLE = "round not reproducible (earlier release, or --roads is missing)"
 
 Row = dict[str, Any]
 

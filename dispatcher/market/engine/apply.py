@@ -103,6 +103,7 @@ def _drop_old_records(state: MarketState) -> None:
         _, job_id = state.ended.popleft()
         state.jobs.pop(job_id, None)
         state.queued_us.pop(job_id, None)
+        state.ride_pickups.pop(job_id, None)
         state.client_jobs.remove(job_id)
 
     places_us = min(PLACE_RETENTION_US, duration_us(state.policy.privacy.coarsen_after) or PLACE_RETENTION_US)

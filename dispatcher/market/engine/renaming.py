@@ -14,7 +14,7 @@ def rename_person(state: MarketState, erased: Erased, touched: TouchedRecords) -
     """
     for job_id, job in select_records(state.jobs, touched.jobs).items():
         redact_record(job, erased)
-        state.client_jobs.mark_changed(job_id)
+        state.mark_job_changed(job_id)
 
     if erased.person_id in state.couriers:
         _rename_courier(state, erased)

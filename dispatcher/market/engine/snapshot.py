@@ -109,7 +109,7 @@ def _restore_jobs(state: MarketState, saved: snapshot_pb.MarketSnapshot) -> None
     state.jobs = {job.job_id: job for job in copy_messages(saved.jobs)}
     state.last_job_number = saved.last_job_number
     for job_id, job in state.jobs.items():
-        state.client_jobs.mark_changed(job_id)
+        state.mark_job_changed(job_id)
         if job.state not in lifecycle.TERMINAL:
             state.read_stops(job)
 

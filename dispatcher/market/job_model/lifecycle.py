@@ -35,6 +35,8 @@ WAITING = frozenset({QUEUED, OFFERED})
 UNASSIGNED = frozenset({SCHEDULED, QUEUED, OFFERED})
 # States in which a courier has accepted the job.
 HELD = frozenset({ASSIGNED, AT_PICKUP, PICKED_UP})
+# States in which a courier is doing the job or has done it.
+TAKEN = HELD | {COMPLETED}
 
 # The reason for releasing a job that no longer fits after a failed stop or an early pickup.
 NO_CAPACITY = Reason(code=types_pb.REASON_CODE_NO_ROOM)

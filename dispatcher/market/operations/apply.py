@@ -274,6 +274,7 @@ def zones_set(state: MarketState, event: Event) -> None:
     state.zones_geojson = event.zones_set.geojson
     state.zones_sequence = event.sequence
     state.zones = zones_from_log(state.zones_geojson)
+    state.ride_pickups.clear()
 
     names = {zone.name for zone in state.zones.zones}
     state.pauses = {name: pause for name, pause in state.pauses.items() if name in names}

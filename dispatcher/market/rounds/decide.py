@@ -11,7 +11,7 @@ from math import inf
 import numpy as np
 
 from dispatcher.core.plugins import Plugin
-from dispatcher.core.times import DAY_US, SECOND, duration_us, timestamp
+from dispatcher.core.times import SECOND, duration_us, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import to_stop_key
 from dispatcher.market.rounds.assigned import to_proposal
@@ -29,10 +29,10 @@ from dispatcher.market.rounds.plan_checks import has_basis_changed
 from dispatcher.market.rounds.problem import (
     Round,
     build_problem,
-    compute_reach_fraction,
     delay_overdue_couriers,
     select_couriers,
 )
+from dispatcher.market.rounds.recent_rides import find_recent_rides
 from dispatcher.market.shared.client_limits import find_deprioritised_jobs
 from dispatcher.market.shared.reservations import is_reserved
 from dispatcher.market.state.deadlines import Due
@@ -45,12 +45,11 @@ from geo.travel.roads.model import RouteQuery
 from geo.units import Ints, encode_deltas
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import offer_pb2 as offer_pb
+from matching.edges.costs import LOW_PRIORITY_SHARE, MAX_NEGATIVE_AGE_S
 from matching.problem import MISSING, Problem, Solver
 from matching.solve.assignment import Assignment
 from matching.solve.matchers import MatchingProblem, to_assignment
 
-# Relative weight of an untrusted job (see ``find_untrusted_jobs``). Even a full bundle weighs less than one normal job.
-UNTRUSTED_SHARE = 0.2
 # Untrusted jobs age this many times more slowly, so that they never catch up with other jobs.
 UNTRUSTED_SLOWDOWN = 100
 
@@ -92,7 +91,7 @@ def open_round(
     if bookings is not None:
         problem = replace(problem, bookings=bookings)
     if state.policy.matching.HasField("adaptive_reach"):
-        problem = replace(problem, reach_fraction=compute_reach_fraction(state, queue, numbers, now_us))
+        problem = replace(problem, recent_rides=find_recent_rides(state, queue, numbers, now_us))
     problem = delay_overdue_couriers(problem, state, numbers, now_us)
     if problem.solver is Solver.ROUTE_SEARCH:
         problem = replace(problem, expiring=_find_expiring_jobs(state, queue, now_us))
@@ -127,8 +126,8 @@ def _find_expiring_jobs(state: MarketState, queue: dict[str, QueuedJob], now_us:
 def _deprioritise_untrusted_jobs(state: MarketState, queue: dict[str, QueuedJob], now_us: int) -> dict[str, QueuedJob]:
     """Return the queue with untrusted jobs made to look newer than all others, if several clients are competing.
 
-    They are given a negative age, chosen so that leaving one unmatched costs only UNTRUSTED_SHARE of the usual penalty.
-    They keep their relative order, and can still be matched to couriers that no other job needs.
+    They are given a negative age, chosen so that leaving one unmatched costs only LOW_PRIORITY_SHARE of the usual
+    penalty. They keep their relative order, and can still be matched to couriers that no other job needs.
     """
     untrusted_ids = find_deprioritised_jobs(state, queue, now_us)
     if not untrusted_ids:
@@ -137,8 +136,8 @@ def _deprioritise_untrusted_jobs(state: MarketState, queue: dict[str, QueuedJob]
     weights = state.policy.matching.weights
     ahead_s = inf
     if weights.job_age:
-        ahead_s = (1 - UNTRUSTED_SHARE) * weights.unmatched / weights.job_age
-    since_us = now_us + round(min(ahead_s * SECOND, DAY_US))
+        ahead_s = (1 - LOW_PRIORITY_SHARE) * weights.unmatched / weights.job_age
+    since_us = now_us + round(min(ahead_s, MAX_NEGATIVE_AGE_S) * SECOND)
 
     rows = dict(queue)
     for job_id in untrusted_ids:

@@ -10,7 +10,7 @@ from dispatcher.core.times import SECOND, duration_us
 from dispatcher.market.rounds.bookings import list_bookings
 from dispatcher.market.rounds.columns import list_excluded_pairs
 from dispatcher.market.rounds.decide import narrow_stale
-from dispatcher.market.rounds.problem import MAX_REACH_FACTOR, compute_reach_fraction, select_couriers
+from dispatcher.market.rounds.problem import MAX_REACH_FACTOR, select_couriers
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import QuarantinedItems
@@ -53,7 +53,6 @@ def find_obstacles(
 
     max_reach_s = duration_us(state.policy.matching.max_reach) / SECOND
     reach_s = compute_reach_s(ready_in_s, max_reach_s, MAX_REACH_FACTOR * max_reach_s)
-    reach_s *= np.reshape(compute_reach_fraction(state, queue, numbers, now_us), (-1, 1))
     is_too_far = seconds * get_paces(state, numbers, now_us) > reach_s + TOLERANCE_S
 
     exclusions = list_excluded_pairs(state, queue, now_us)

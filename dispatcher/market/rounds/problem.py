@@ -26,8 +26,7 @@ from dispatcher.market.state.quarantine import NO_QUARANTINE, QuarantinedItems
 from dispatcher.market.state.rounds import QueuedJob
 from dispatcher.market.travel.plans import count_urgent_jobs, find_overdue_stops, left_us
 from dispatcher.pricing.terms import build_weights, pays_driving
-from geo.units import Floats, Ints
-from gig.v1 import job_pb2 as job_pb
+from geo.units import Ints
 from gig.v1 import policy_pb2 as policy_pb
 from matching.problem import (
     MISSING,
@@ -41,10 +40,6 @@ from matching.problem import (
 
 # The widest reach for a job that has been waiting a long time, as a multiple of the policy's max_reach.
 MAX_REACH_FACTOR = 4
-# Above this many available couriers per waiting job, long pickups cannot starve other jobs, however busy the fleet is.
-AMPLE_COURIERS_PER_JOB = 4
-# A job's full reach is restored this long before it expires.
-LAST_CHANCE_US = 120 * SECOND
 
 _SOLVERS = require_exhaustive(
     {
@@ -190,42 +185,6 @@ def build_problem(
         planned=_find_planned_couriers(state, queue, numbers),
         **_parse_rules(state.policy.matching.SerializeToString(), is_time_paid),
     )
-
-
-def compute_reach_fraction(
-    state: MarketState, queue: dict[str, QueuedJob], numbers: Ints, now_us: int
-) -> Floats | float:
-    """Compute ``Problem.reach_fraction``, which shrinks reach when couriers are scarce if adaptive reach is enabled.
-
-    Args:
-        state: The market's state.
-        queue: The jobs to match, by ID.
-        numbers: The couriers in the round, shape (n,), all of whom count as available. The fleet consists of these
-            plus any other couriers with a job or an open offer.
-        now_us: The market time, in microseconds.
-    """
-    if not state.policy.matching.HasField("adaptive_reach"):
-        return 1.0
-
-    is_working = state.columns.jobs > 0
-    is_working[numbers] = True
-    is_working[[state.courier_index[offer.courier_id] for offer in state.offers.open.values()]] = True
-    fleet_size = np.count_nonzero(is_working)
-
-    adaptive = state.policy.matching.adaptive_reach
-    ample_count = adaptive.available_share * fleet_size
-    if fleet_size < adaptive.min_couriers or numbers.size >= ample_count:
-        return 1.0
-
-    urgent_count = sum(not (row.is_parcel or state.jobs[job_id].is_booking) for job_id, row in state.queue.items())
-    if numbers.size > AMPLE_COURIERS_PER_JOB * urgent_count:
-        return 1.0
-
-    def is_exempt(job: job_pb.Job, row: QueuedJob) -> bool:
-        return job.is_booking or row.queue_zone != MISSING or state.wait_limit(job) <= now_us + LAST_CHANCE_US
-
-    fraction = adaptive.min_fraction + (1 - adaptive.min_fraction) * numbers.size / ample_count
-    return np.where([is_exempt(state.jobs[job_id], row) for job_id, row in queue.items()], 1.0, fraction)
 
 
 def delay_overdue_couriers(problem: Problem, state: MarketState, numbers: Ints, now_us: int) -> Problem:

@@ -16,15 +16,15 @@ from dispatcher.market.rounds.bookings import belongs_to_plan
 from dispatcher.market.rounds.filter_counts import count_removed_by_filter, to_filter_counts
 from dispatcher.market.rounds.problem import (
     build_problem,
-    compute_reach_fraction,
     delay_overdue_couriers,
     select_couriers,
 )
+from dispatcher.market.rounds.recent_rides import find_recent_rides
 from dispatcher.market.shared.client_limits import find_deprioritised_jobs
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import QuarantinedItems
-from dispatcher.market.travel.disclosure import coarsen_couriers, without_matching
+from dispatcher.market.travel.disclosure import coarsen_problem, without_matching
 from dispatcher.market.travel.plans import find_overdue_stops, left_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
@@ -70,27 +70,24 @@ def explain_wait(
     all_numbers, _ = select_couriers(state, now_us)
     stale = all_numbers.size - numbers.size
     removed = {EligibilityFilter.POSITION: stale} if stale else {}
-    radius_note = ""
     if numbers.size:
         rows = {job_id: state.build_job_row(job_id)}
         problem = build_problem(state, numbers, sharing, positions, now_us, rows)
         if belongs_to_plan(state, job, rows[job_id], now_us):
             problem = replace(problem, max_reach_s=problem.widest_reach_s)
         else:
-            problem = replace(problem, reach_fraction=compute_reach_fraction(state, rows, numbers, now_us))
+            problem = replace(problem, recent_rides=find_recent_rides(state, rows, numbers, now_us))
         problem = delay_overdue_couriers(problem, state, numbers, now_us)
         if for_client:
-            problem = replace(problem, couriers=coarsen_couriers(state, problem.couriers))
+            problem = coarsen_problem(state, problem)
         candidates = find_eligible_pairs(problem)
         removed = count_removed_by_filter(candidates.removed[0], stale)
-        if EligibilityFilter.REACH in removed:
-            radius_note = describe_narrowed_reach(problem, 0, language)
 
     removed = dict(sorted(removed.items(), key=lambda count: -count[1]))
     considered = int(numbers.size) + stale
     eligible = considered - sum(removed.values())
 
-    sentence = f"{_describe_counts(considered, eligible, removed, language)} {radius_note}".rstrip()
+    sentence = _describe_counts(considered, eligible, removed, language)
     if state.planning.planned.get(job_id) in numbers.tolist():
         if any(job_id in proposal.job_ids for proposal in iter_open_proposals(state)):
             sentence = language.gettext(PROPOSED) + " " + sentence
@@ -105,20 +102,6 @@ def explain_wait(
         couriers_eligible=eligible,
         gates=to_filter_counts(removed),
         sentence=sentence,
-    )
-
-
-def describe_narrowed_reach(problem: Problem, job: int, language: Language) -> str:
-    """Return a sentence about a job's pickup radius if a shortage has narrowed it, otherwise an empty string."""
-    radius_s = problem.reach_s().item(job)
-    usual_s = replace(problem, reach_fraction=1.0).reach_s().item(job)
-    if radius_s == usual_s:
-        return ""
-
-    return language.gettext(
-        "With few couriers available, the limit for the drive to the pickup is {radius} instead of {usual}.",
-        radius=language.duration(radius_s),
-        usual=language.duration(usual_s),
     )
 
 

@@ -45,7 +45,7 @@ def enter_job(state: MarketState, event: Event, record: job_pb.Job) -> job_pb.Jo
     job.sequence = event.sequence
     state.jobs[job.job_id] = job
     state.read_stops(job)
-    state.client_jobs.mark_changed(job.job_id)
+    state.mark_job_changed(job.job_id)
     return job
 
 
@@ -53,7 +53,7 @@ def get_job_for_update(state: MarketState, job_id: str, event: Event) -> job_pb.
     """Return a job for an event to modify, after stamping it with the event's sequence number."""
     job = state.jobs[job_id]
     job.sequence = event.sequence
-    state.client_jobs.mark_changed(job_id)
+    state.mark_job_changed(job_id)
     return job
 
 

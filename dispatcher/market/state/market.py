@@ -57,6 +57,7 @@ from dispatcher.pricing.prices import build_waiting_terms
 from dispatcher.pricing.tariffs import choose_tariff, find_tariff, to_rates
 from geo.travel.models import TravelTime
 from geo.travel.roads.model import Roads
+from geo.units import Point
 from geo.zones.zone_set import ZoneSet
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -127,6 +128,8 @@ class MarketState:
     queue: dict[str, QueuedJob] = field(default_factory=dict)
     # job ID -> market time at which the job last joined the queue, in chronological order; derived from jobs
     queued_us: dict[str, int] = field(default_factory=dict)
+    # job ID -> pickup, or None if the job does not count; a cache for ``rounds.recent_rides``
+    ride_pickups: dict[str, Point | None] = field(default_factory=dict, compare=False)
     # job ID -> due pickup time of a scheduled job; derived from jobs
     scheduled: dict[str, int] = field(default_factory=dict)
     # (market time, job ID) for each finished job that is still in memory, in chronological order
@@ -265,6 +268,11 @@ class MarketState:
         if job_id not in self.jobs:
             raise NotFound("job", job_id)
         return self.jobs[job_id]
+
+    def mark_job_changed(self, job_id: str) -> None:
+        """Invalidate the cached values for a job that is new or has changed."""
+        self.client_jobs.mark_changed(job_id)
+        self.ride_pickups.pop(job_id, None)
 
     def read_stops(self, job: job_pb.Job) -> None:
         """Update ``visits``, ``patience`` and ``scheduled`` after a job's route or ready time has changed."""

@@ -37,9 +37,6 @@ from matching.loads import Amounts, can_carry
 # --- Demand: recent and waiting jobs that are feasible and within the client's allowance
 
 
-_TAKEN = {*lifecycle.HELD, lifecycle.COMPLETED}
-
-
 def find_demand(state: MarketState, untrusted_ids: Collection[str], now_us: int) -> list[job_pb.Job]:
     """Return the jobs that count as demand, without duplicates and in no particular order.
 
@@ -67,7 +64,7 @@ def find_demand(state: MarketState, untrusted_ids: Collection[str], now_us: int)
             break
         job = state.jobs[job_id]
         # A job that has since been postponed has no queue_time.
-        if job.state in _TAKEN and job.HasField("queue_time"):
+        if job.state in lifecycle.TAKEN and job.HasField("queue_time"):
             job_ids.add(job_id)
 
     return [state.jobs[job_id] for job_id in job_ids.difference(untrusted_ids)]

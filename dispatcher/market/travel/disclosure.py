@@ -22,7 +22,7 @@ from geo.travel.models import scalar_great_circle_m
 from geo.units import E7, Point, Whole, round_to_grid_e7, to_e7
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import tracking_pb2 as tracking_pb
-from matching.problem import Couriers
+from matching.problem import Problem
 
 # Decimal places kept in a normal position, for a precision of about 10 m.
 DECIMALS = 4
@@ -186,12 +186,13 @@ def disclose_to_anyone(state: MarketState, positions: PositionDelta) -> Position
     )
 
 
-def coarsen_couriers(state: MarketState, couriers: Couriers) -> Couriers:
-    """Return a matching problem's couriers with their positions, destinations and reserved pickups coarsened."""
+def coarsen_problem(state: MarketState, problem: Problem) -> Problem:
+    """Return a problem with coarse courier positions, destinations, reserved pickups and pickups of recent rides."""
     if state.policy.travel.HasField("planar"):
-        return couriers
+        return problem
 
-    return replace(
+    couriers = problem.couriers
+    couriers = replace(
         couriers,
         latitude=couriers.latitude.round(COARSE_DECIMALS),
         longitude=couriers.longitude.round(COARSE_DECIMALS),
@@ -200,6 +201,13 @@ def coarsen_couriers(state: MarketState, couriers: Couriers) -> Couriers:
         reserved_latitude=couriers.reserved_latitude.round(COARSE_DECIMALS),
         reserved_longitude=couriers.reserved_longitude.round(COARSE_DECIMALS),
     )
+
+    recent = problem.recent_rides
+    if recent is not None:
+        recent = replace(
+            recent, latitude=recent.latitude.round(COARSE_DECIMALS), longitude=recent.longitude.round(COARSE_DECIMALS)
+        )
+    return replace(problem, couriers=couriers, recent_rides=recent)
 
 
 def is_near_home(state: MarketState, courier_id: str, here: Point) -> bool:

@@ -12,7 +12,7 @@ import pytest
 from matching.filters.checks import CapabilityFilter, PairFilter, PickupFilter, RouteFilter
 from matching.filters.registry import FILTERS, EligibilityFilter
 from matching.loads import build_amounts
-from matching.problem import Exclusions, Insertion, Problem, Sharing
+from matching.problem import Exclusions, Insertion, Problem, RecentRides, Sharing
 from matching.solve.candidates import find_eligible_pairs
 from tests.matching.candidates import removed_couriers
 from tests.matching.pair import (
@@ -117,13 +117,22 @@ def test_the_filter_that_removes_the_courier_is_counted(path, change, number) ->
     assert not len(find_eligible_pairs(problem))
 
 
+@pytest.mark.parametrize("path", PATHS)
+def test_only_an_idle_courier_waits_for_a_nearer_ride(path) -> None:
+    problem = pair(path)
+    latitude, longitude = (column[:1].repeat(900) for column in (problem.couriers.latitude, problem.couriers.longitude))
+    recent = RecentRides(latitude=latitude, longitude=longitude, window_s=900, applies_to=np.ones(1, bool))
+    removed = removed_from(replace(problem, recent_rides=recent))
+    assert removed[EligibilityFilter.PICKUP_LIMIT] == problem.couriers.idle[0]
+
+
 def test_every_filter_with_a_check_is_tested() -> None:
     checked = {
         number
         for number, kind in FILTERS.items()
         if issubclass(kind, CapabilityFilter | PairFilter | PickupFilter | RouteFilter)
     }
-    assert {number for _, number in REMOVES} == checked
+    assert {number for _, number in REMOVES} | {EligibilityFilter.PICKUP_LIMIT} == checked
 
 
 def test_every_filter_has_its_own_sentences() -> None:

@@ -76,7 +76,7 @@ class Airport(MarketHarness):
         return in_queue(self.market, "airport")
 
 
-def why(
+def rerun_rounds(
     harness: MarketHarness, courier_id: str, job_id: str = "job", roads: Roads | None = None
 ) -> transparency_pb.ExplainNoOfferResponse:
     """Return the explanation, computed from the log and the table of the roads."""
@@ -86,6 +86,13 @@ def why(
     for event in harness.log:
         market.apply([event])
         reruns.after_event(market, event, rounds.get(event.sequence))
-    answer = reruns.build_response()
+    return reruns.build_response()
+
+
+def why(
+    harness: MarketHarness, courier_id: str, job_id: str = "job", roads: Roads | None = None
+) -> transparency_pb.ExplainNoOfferResponse:
+    """Return the explanation, and check that each of its rounds verifies."""
+    answer = rerun_rounds(harness, courier_id, job_id, roads)
     assert all(one.verified for one in answer.rounds if one.HasField("time"))
     return answer

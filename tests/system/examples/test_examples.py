@@ -19,6 +19,7 @@ import polars as pl
 import pytest
 from typer.testing import CliRunner
 
+from examples import ride_baselines, ride_days
 from gig import research
 from gig.client import AsyncRiderClient, ride
 from load_tests.load_generator.processes.server import ServerProcess, running_server
@@ -232,22 +233,28 @@ def test_parcels_drive_at_most_a_tenth_more_than_a_plan_made_in_advance(
     assert parcels_km <= 1.1 * planned_km
 
 
-def test_under_shortage_rides_keep_up_with_an_assignment_by_pickup_time(
-    capsys: pytest.CaptureFixture[str], tmp_path: Path
-) -> None:
+def test_under_shortage_rides_keep_up_with_an_assignment_by_pickup_time() -> None:
     rng = np.random.default_rng(1)
-    columns = [f"{stop}_{axis}" for stop in ("pickup", "dropoff") for axis in ("latitude", "longitude")]
-    places = {name: rng.normal(1, 0.012, 180) for name in columns}
-    times = [f"2027-01-05T18:{minute:02}:{second:02}Z" for minute in range(60) for second in (0, 20, 40)]
-    pl.DataFrame({"request_time": times, **places}).write_csv(tmp_path / "rides.csv")
+    places = {name: rng.normal(1, 0.012, 450) for name in ride_days.PICKUP + ride_days.DROPOFF}
+    requests = pl.DataFrame({"at_s": range(0, 3600, 8), "trip_s": None, **places})
+    day = ride_days.draw_recorded(requests, 50, rng)
 
-    main = runpy.run_path(str(EXAMPLES / "ride_baselines.py"))["main"]
-    main(cars=20, requests=tmp_path / "rides.csv", seeds=1)
-    rows = re.findall(r"([a-z-]+)\W+(\d+)\W+(\d+)", capsys.readouterr().out)
-    served = {name: int(count) for name, count, _ in rows}
-    wait_s = {name: int(seconds) for name, _, seconds in rows}
-    assert served["rides"] >= 0.97 * served["pickup-time"] > served["oldest-first"]
-    assert wait_s["rides"] <= 1.25 * wait_s["pickup-time"] < wait_s["oldest-first"]
+    variants = ride_baselines.RULES["rides"], ride_baselines.PLAIN, ride_baselines.RULES["oldest-first"]
+    runs = [ride_baselines.replay(day, variant, ride_baselines.PATIENT_PEOPLE, seed=1) for variant in variants]
+    ours, plain, oldest_first = pl.concat(runs).to_dicts()
+    assert ours["rides"] >= 0.97 * plain["rides"] > oldest_first["rides"]
+    assert ours["wait_s"] < plain["wait_s"] < oldest_first["wait_s"]
+    assert ours["to_pickups_h"] < plain["to_pickups_h"]
+
+
+def test_a_rule_compared_with_itself_differs_by_nothing() -> None:
+    rng = np.random.default_rng(1)
+    places = {name: rng.normal(1, 0.012, 20) for name in ride_days.PICKUP + ride_days.DROPOFF}
+    requests = pl.DataFrame({"at_s": range(0, 1200, 60), "trip_s": 400, **places})
+    days = [ride_days.draw_recorded(requests, 8, rng) for _ in range(2)]
+
+    cells = ride_baselines.compare(days, ride_baselines.PLAIN, ride_baselines.BEHAVIOURS["realistic"], "Placebo")
+    assert cells["rides"] == cells["wait_s"] == cells["paid_km"] == "+0.0 ± 0.0"
 
 
 def test_repositioning_brings_an_idle_car_closer_to_the_next_rider(tmp_path: Path) -> None:

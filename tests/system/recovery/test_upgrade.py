@@ -20,6 +20,7 @@ from google.protobuf.json_format import MessageToDict, Parse, ParseDict
 from dispatcher.core.errors import OlderDatabase
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND
+from dispatcher.explain.no_offer import NOT_RECOMPUTABLE
 from dispatcher.ledger.ledger_check import check_ledger
 from dispatcher.log.sql import query
 from dispatcher.log.store import LogReader, open_pool
@@ -27,7 +28,7 @@ from dispatcher.log.tree.checkpoints import open_checkpoint
 from dispatcher.log.tree.leaves import LogTree
 from dispatcher.log.tree.merkle import check_consistency
 from dispatcher.log.tree.receipts import check_receipt
-from dispatcher.market import queries
+from dispatcher.market import Market, queries
 from dispatcher.market.payments.rebilling import rebill
 from dispatcher.market.state.market import MarketState
 from gig.client import AsyncCourierClient, AsyncOperatorClient, AsyncRiderClient, Server
@@ -43,13 +44,14 @@ from gig.v1.rating_service_pb2 import ListRatingsRequest
 from gig.v1.transparency_service_pb2 import GetMarketMeasuresRequest
 from gig.v1.types_pb2 import PriceLineKind
 from load_tests.load_generator.people.tokens import Wallet
+from services.audit.event_log import NOT_REPRODUCIBLE, LogObserver
 from services.edge.auth.issuing import load_development_issuer
 from services.local.postgres import EmbeddedPostgres
 from services.worker.recovery.snapshots import restore_latest
 from tests.support.clients import next_of
 from tests.support.kit import HERE, THERE, MarketHarness, in_queue, north
 from tests.support.logs import violations
-from tests.support.market.offers import why
+from tests.support.market.offers import rerun_rounds, why
 from tests.support.market.scheduling import confirm, until_pickup
 from tests.support.market_folder import MarketFolder
 from tests.support.versions import V0_3_0, V0_4_0, V0_5_0, V0_6_0, load_dump
@@ -332,6 +334,24 @@ async def test_the_refund_and_the_open_ride_carry_over(directory: Directory) -> 
 @every_source
 async def test_the_zone_queue_keeps_its_order(directory: Directory, recovered: MarketHarness) -> None:
     assert in_queue(recovered.market, "station") == directory.expected["zone_queue"]
+
+
+@pytest.mark.parametrize("version", ["0.6.0"])
+async def test_rounds_under_the_adaptive_radius_are_reported_as_not_recomputable(
+    directory: Directory, recovered: MarketHarness
+) -> None:
+    job_ids = directory.expected["job_ids"]
+    assert why(recovered, "di", job_ids["refunded"]).sentence == "You were not available: you were offline."
+
+    reruns = rerun_rounds(recovered, "di", job_ids["beyond the radius"]).rounds
+    assert [(rerun.verified, rerun.sentence, rerun.gate) for rerun in reruns] == [(False, NOT_RECOMPUTABLE, 0)] * 3
+
+    observer = LogObserver(Market.new())
+    for event in recovered.log:
+        observer.add(event)
+    reasons = dict(observer.finish().offers.select("job_id", "excluded_from_dispatch").rows())
+    assert reasons[job_ids["refunded"]] is None
+    assert reasons[job_ids["within the radius"]] == NOT_REPRODUCIBLE
 
 
 @every_version

@@ -100,6 +100,7 @@ FILTERS = require_exhaustive(
         "blocked": N_("blocked for this client"),
         "destination": N_("away from the chosen destination"),
         "promise": N_("a promised time would be missed"),
+        "pickup_limit": N_("a nearer ride is likely soon"),
         "truncated": N_("the round ran out of time"),
         "reserved": N_("late for a reserved job"),
         "position": N_("the last position is too old"),

@@ -13,6 +13,7 @@ from dispatcher.core.errors import ClientLimitReached, WrongState
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.market import Market, queries
 from dispatcher.market.state.positions import PositionDelta
+from dispatcher.policy.loading import apply_changes
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import series_pb2 as series_pb
@@ -21,7 +22,7 @@ from gig.v1.courier_service_pb2 import GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
 from gig.v1.operations_service_pb2 import SetClientLimitsRequest
 from gig.v1.series_pb2 import CreateSeriesRequest
-from tests.support.kit import HERE, MarketHarness, spec
+from tests.support.kit import HERE, MarketHarness, north, spec
 
 NEAR = (HERE[0] + 0.01, HERE[1])
 DAILY = series_pb.Recurrence(rule="FREQ=DAILY", time_zone="UTC")
@@ -211,6 +212,19 @@ def test_a_new_shop_gets_every_courier_whom_nobody_else_needs() -> None:
     assert "other clients come first" in harness.market.explain_wait("shop-59", *now).sentence
     accepted = accept_all(harness)
     assert (len(accepted), "ann" in accepted) == (12, True)
+
+
+@pytest.mark.parametrize("job_age", [0, 0.01, 1])
+def test_untrusted_jobs_yield_to_a_more_distant_client_whatever_age_weighs(job_age: float) -> None:
+    harness = MarketHarness(apply_changes(policy.load("rides"), f"matching.weights.job_age = {job_age}"))
+    for number in range(4):
+        harness.place(f"eve-{number}", "eve")
+    for number in range(3):
+        cancel(harness, f"eve-{number}")
+
+    harness.place("ann", "ann", pickup=north(4000))
+    harness.online()
+    assert accept_all(harness) == ["ann"]
 
 
 # --- Refusals
