@@ -126,6 +126,7 @@ def main(
             cells = compare(drawn, RULES[rule], people, f"Replaying {name}, {behaviour}")
             rows.append({"day": name, "behaviour": behaviour} | cells)
 
+    print(f"Change from the plain assignment in percent, with 95 % intervals over {seeds} seeds:")
     with pl.Config(tbl_cols=-1, tbl_rows=-1, tbl_width_chars=170, tbl_hide_column_data_types=True):
         print(pl.DataFrame(rows))
 

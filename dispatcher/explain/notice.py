@@ -201,8 +201,8 @@ def _describe_matching(policy: policy_pb.Policy, language: Language, today: str)
 def _describe_pickup_limits(matching: policy_pb.MatchingPolicy, language: Language) -> Iterator[str]:
     if has_pickup_limits(matching):
         message = N_(
-            "When at least {count} couriers are working, you may not be offered a ride if waiting for a nearer one "
-            "is likely to take less time than driving to it."
+            "When at least {count} couriers are working, we skip you for a distant pickup if the last 15 minutes "
+            "suggest that waiting for a closer ride would be quicker."
         )
         yield language.gettext(message, count=matching.adaptive_reach.min_couriers)
 

@@ -94,7 +94,7 @@ def test_couriers_are_told_the_rule() -> None:
     harness = market(0, 0, 0)
     assert not is_offered(harness, 600)
     assert why(harness, "bo").sentence == f"You were not compared: {RULE}."
-    assert "waiting for a nearer one" in " ".join(build_short_notice(policy.load("rides")))
+    assert "waiting for a closer ride" in " ".join(build_short_notice(policy.load("rides")))
 
 
 def test_a_car_on_the_outskirts_has_nothing_better_to_wait_for() -> None:
