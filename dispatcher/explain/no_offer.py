@@ -147,7 +147,7 @@ class Reruns:
 
         courier_number = matching_round.numbers.item(courier_index)
         if job_index >= len(matching_round.problem.jobs):
-            self._explain_booked(result, market, body, positions, courier_number)
+            self._explain_booked(result, market, body, positions, courier_number, digest)
             return result
 
         plan = dict(zip(body.planned_job_ids, body.planned_numbers, strict=False))
@@ -189,12 +189,16 @@ class Reruns:
         body: events_pb.RoundSettled,
         positions: PositionDelta,
         courier_number: int,
+        digest: int | None,
     ) -> None:
         """Fill in ``result`` with the reason why a booking was not offered to a courier who was in the round."""
         runs = queries.planned_runs(market) | {run.courier_number: run for run in body.changed_runs}
         planned_numbers = [number for number, run in runs.items() if self.job_id in run.job_ids]
         if courier_number in planned_numbers:
             result.sentence = PLANNED_FOR_YOU
+            return
+        if not planned_numbers and digest != body.eligible_digest:
+            result.sentence = NOT_RECOMPUTABLE
             return
 
         pair_problem = market.build_pair_problem(self.job_id, self.courier_id, positions, timestamp_us(body.as_of))

@@ -17,18 +17,20 @@ def compute_pickup_limits_s(problem: Problem) -> Floats:
 
     This is the reservation value of search theory (McCall, "Economics of Information and Job Search", Quarterly Journal
     of Economics 84, 1970). Recent rides stand in for future ones, and each counts for its nearest idle courier with a
-    seat. At the limit, the driving that a courier's rides would have saved equals the time spent waiting for them:
+    seat and no destination. At the limit, the driving that a courier's rides would have saved equals the time spent
+    waiting for them:
 
         sum(max(limit_s - pickup_s, 0)) = window_s
 
     Returns:
-        Seconds, shape (couriers,). The limit is infinite for couriers who are busy, are not the nearest to any recent
-        ride, or end their shift too soon to use the time saved.
+        Seconds, shape (couriers,). The limit is infinite for couriers for whom no ride counts, or whose shift ends too
+        soon to use the time saved.
     """
     couriers = problem.couriers
     recent = problem.recent_rides
     limit_s = np.full(len(couriers), np.inf)
-    idle = np.flatnonzero(couriers.idle & can_carry(couriers.capabilities.load, ONE_SEAT))
+    takes_any_ride = can_carry(couriers.capabilities.load, ONE_SEAT) & np.isnan(couriers.destination_latitude)
+    idle = np.flatnonzero(couriers.idle & takes_any_ride)
     if recent is None or not idle.size:
         return limit_s
 

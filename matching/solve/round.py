@@ -13,6 +13,7 @@ from matching.deterministic_time import DeterministicTime
 from matching.edges.costs import compute_unmatched_cost
 from matching.edges.graph import Candidates
 from matching.edges.routes import concat_candidates
+from matching.filters.registry import EligibilityFilter
 from matching.problem import MISSING, Bools, Problem, Solver
 from matching.solve.assignment import Assignment
 from matching.solve.candidates import build_candidates, find_nearest_pairs
@@ -303,6 +304,9 @@ def _compute_job_costs(candidates: Candidates, cost_without_edge: Ints, edge: In
 def hash_candidates(candidates: Candidates) -> int:
     """Return a 64-bit hash of the edges and their costs. Rounds with the same hash had the same candidates."""
     columns = candidates.jobs.tobytes() + candidates.courier.tobytes() + candidates.cost.tobytes()
+    # Rounds from before pickup limits existed must not verify if another rule happened to remove the same pairs.
+    if candidates.removed[:, EligibilityFilter.PICKUP_LIMIT].any():
+        columns += b"pickup limits"
     return _hash(columns)
 
 

@@ -9,10 +9,12 @@ import numpy as np
 
 from dispatcher.core.times import SECOND
 from dispatcher.market.job_model import lifecycle
+from dispatcher.market.job_model.loads import compute_max_load, to_amounts
 from dispatcher.market.job_model.stops import FIRST, to_point
 from dispatcher.market.shared.client_limits import find_untrusted_jobs
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.state.rounds import QueuedJob
+from dispatcher.market.state.rounds import QueuedJob, vehicle_mask
+from dispatcher.market.travel.vehicles import filter_by_capacity
 from dispatcher.policy.defaults import has_pickup_limits
 from geo.units import Ints, Point
 from gig.v1 import job_pb2 as job_pb
@@ -20,6 +22,7 @@ from gig.v1 import types_pb2 as types_pb
 from matching.problem import MISSING, RecentRides
 
 WINDOW_S = 900
+CAR = vehicle_mask([types_pb.VEHICLE_TYPE_CAR])
 
 
 def find_recent_rides(
@@ -45,7 +48,7 @@ def find_recent_rides(
         return None
 
     latitude, longitude = coordinates.reshape(-1, 2).T
-    applies_to = [_is_ordinary_ride(state.jobs[job_id], row.queue_zone) for job_id, row in queue.items()]
+    applies_to = [_is_ordinary_ride(state, state.jobs[job_id], row.queue_zone) for job_id, row in queue.items()]
     return RecentRides(latitude=latitude, longitude=longitude, window_s=WINDOW_S, applies_to=np.array(applies_to, bool))
 
 
@@ -56,9 +59,13 @@ def _count_working(state: MarketState, numbers: Ints) -> int:
     return int(np.count_nonzero(is_working))
 
 
-def _is_ordinary_ride(job: job_pb.Job, queue_zone: int) -> bool:
+def _is_ordinary_ride(state: MarketState, job: job_pb.Job, queue_zone: int) -> bool:
     """Return whether a job is an immediate ride for any nearby car. Only these count, and only these are skipped."""
-    return job.kind == types_pb.JOB_KIND_RIDE and not job.is_booking and not job.skills and queue_zone == MISSING
+    if job.kind != types_pb.JOB_KIND_RIDE or job.is_booking or queue_zone != MISSING:
+        return False
+    if job.skills or job.vehicle_types:
+        return False
+    return bool(filter_by_capacity(state.policy.capacities, CAR, to_amounts(compute_max_load(job))))
 
 
 def _iter_pickups(state: MarketState, now_us: int) -> Iterator[Point]:
@@ -82,4 +89,4 @@ def _read_pickup(state: MarketState, job: job_pb.Job) -> Point | None:
         return None
 
     pickup = to_point(job.stops[FIRST].place.position)
-    return pickup if _is_ordinary_ride(job, state.zones.find_queue_index(*pickup)) else None
+    return pickup if _is_ordinary_ride(state, job, state.zones.find_queue_index(*pickup)) else None

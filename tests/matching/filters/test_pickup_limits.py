@@ -30,6 +30,7 @@ def test_at_the_limit_the_savings_equal_the_time_spent_waiting(seed: int, ride_c
     oracle = Oracle(problem)
     places = list(zip(couriers.latitude, couriers.longitude, strict=True))
     cars = [car for car in range(courier_count) if couriers.idle[car] and couriers.capabilities.load[car, 0]]
+    cars = [car for car in cars if np.isnan(couriers.destination_latitude[car])]
     pickups_s: dict[int, list[float]] = {}
     for pickup in zip(jobs.latitude, jobs.longitude, strict=True) if cars else ():
         seconds, car = min((oracle.seconds(places[car], pickup), car) for car in cars)

@@ -346,6 +346,9 @@ async def test_rounds_under_the_adaptive_radius_are_reported_as_not_recomputable
     reruns = rerun_rounds(recovered, "di", job_ids["beyond the radius"]).rounds
     assert [(rerun.verified, rerun.sentence, rerun.gate) for rerun in reruns] == [(False, NOT_RECOMPUTABLE, 0)] * 3
 
+    # The pickup limits would have left Di out of this round too, but they were not the reason.
+    assert rerun_rounds(recovered, "di", job_ids["in progress"]).sentence == NOT_RECOMPUTABLE
+
     observer = LogObserver(Market.new())
     for event in recovered.log:
         observer.add(event)

@@ -15,12 +15,12 @@ from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
 from dispatcher.policy.loading import apply_changes
 from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
-from gig.v1.courier_service_pb2 import GoOfflineRequest
+from gig.v1.courier_service_pb2 import GoOfflineRequest, SetDestinationRequest
 from gig.v1.job_service_pb2 import CancelJobRequest
 from gig.v1.oversight_service_pb2 import SetZonesRequest
 from matching.solve.round import solve
 from tests.sizes import costly
-from tests.support.kit import HERE, LatLng, MarketHarness, intervention, north
+from tests.support.kit import HERE, LatLng, MarketHarness, intervention, north, place_at
 from tests.support.market.offers import why
 from tests.support.zones import collection, square
 
@@ -152,11 +152,26 @@ def test_a_delivery_is_exempt() -> None:
     assert is_offered(market(0, 0, 0), 600, kind=types_pb.JOB_KIND_DELIVERY)
 
 
-def test_a_ride_that_needs_a_skill_is_exempt() -> None:
+@pytest.mark.parametrize(
+    ("needs", "is_exempt"),
+    [
+        ({"skills": ["ramp"]}, True),
+        ({"vehicle_types": [types_pb.VEHICLE_TYPE_VAN]}, True),
+        ({"load": types_pb.Load(persons=6)}, True),
+        ({"load": types_pb.Load(persons=4)}, False),
+    ],
+)
+def test_a_ride_that_not_every_car_can_take_is_exempt(needs: dict[str, object], is_exempt: bool) -> None:
     harness = market(0, 0, 0)
-    harness.online("cy", at(-1), skills=["ramp"])
     harness.do(Command(GoOfflineRequest(courier_id="bo")))
-    assert is_offered(harness, 600, skills=["ramp"])
+    harness.online("cy", skills=["ramp"], vehicle_type=types_pb.VEHICLE_TYPE_VAN)
+    assert is_offered(harness, 600, **needs) == is_exempt
+
+
+def test_a_courier_with_a_destination_has_no_limit() -> None:
+    harness = market(0, 0, 0)
+    harness.do(Command(SetDestinationRequest(courier_id="bo", destination=place_at(at(-2000)).position)))
+    assert is_offered(harness, 600, dropoff=at(-1500))
 
 
 @pytest.mark.parametrize(("in_s", "state"), [(60, "QUEUED"), (700, "OFFERED")])
