@@ -7,16 +7,17 @@ import time
 from collections.abc import Awaitable, Collection, Iterator
 from contextlib import aclosing, suppress
 from dataclasses import replace
+from random import Random
 from typing import TypeVar
 
 import grpc
 
-from dispatcher.core.times import set_time, timestamp_us
+from dispatcher.core.times import SECOND, set_time, timestamp_us
 from gig.client import CallError, WrongState
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
-from load_tests.load_generator.people.people import DISCONNECTED_CODES, People, build_retries
+from load_tests.load_generator.people.people import DISCONNECTED_CODES, UNAVAILABLE_CODES, People, build_retries
 from load_tests.load_generator.people.run_context import RunContext
 from load_tests.simulation.behaviour.orders import Request, build_spec
 from load_tests.simulation.behaviour.population import GIVE_UP_REASON
@@ -26,6 +27,10 @@ T = TypeVar("T")
 
 # One order in this many requests a quote first, so that both ways of ordering are exercised.
 QUOTE_EVERY = 4
+# The range of market seconds for which a rider in a rush hour looks at a quote.
+THINKING_S = (3.0, 25.0)
+# A position that is less accurate than this is deliberately coarse, and changes rarely.
+EXACT_M = 100
 
 
 class Clients:
@@ -50,9 +55,8 @@ class Clients:
         self._run = run
         self._reference_prefix = reference_prefix
         self._max_open = max_open
-        self._people = People(
-            channel, run.wallet, replace(build_retries(DISCONNECTED_CODES), on_failure=run.count_failure)
-        )
+        retries = build_retries(UNAVAILABLE_CODES if run.is_rush_hour else DISCONNECTED_CODES)
+        self._people = People(channel, run.wallet, replace(retries, on_failure=run.count_failure))
 
         # Tasks that are waiting for a response from the server.
         self.calls: set[asyncio.Task[None]] = set()
@@ -119,7 +123,7 @@ class Clients:
 
         acks.placed[job.job_id] = (request.client_id, f"place-{reference}")
         self._requests[job.job_id] = request
-        if self._run.riders_watch:
+        if self._run.is_rush_hour:
             start_task(self._watch(request.client_id, job.job_id), self._watches)
 
         if not self._settling:
@@ -131,8 +135,11 @@ class Clients:
         with suppress(CallError):  # Failed attempts have already been counted.
             async with aclosing(self._people.rider(client_id).watch(job_id)) as updates:
                 await self._time_call("WatchJob", anext(updates))
-                async for _ in updates:
-                    pass
+                async for job in updates:
+                    if job.state == job_pb.JOB_STATE_ASSIGNED and 0 < job.courier.accuracy_metres < EXACT_M:
+                        self._run.shown_positions_s[job_id] = timestamp_us(job.courier.position_time) / SECOND
+                    else:
+                        self._run.shown_positions_s.pop(job_id, None)
 
     def _build_spec(self, request: Request, reference: str) -> job_pb.JobSpec:
         """Build the job spec for a request, converting its times to market time."""
@@ -157,11 +164,16 @@ class Clients:
         spec = self._build_spec(request, reference)
 
         quote = None
-        if self._run.get_usual_fare or self._run.riders_watch or request.number % QUOTE_EVERY == 0:
+        if self._run.get_usual_fare or self._run.is_rush_hour or request.number % QUOTE_EVERY == 0:
             quote = await self._time_call("QuoteJob", rider.quote(spec, request_id=f"quote-{reference}"), due_s)
             if not await self._will_order(request, quote):
                 return None
-            due_s = self._run.clock.seconds()
+
+            # An order that was timed from its quote's response would never meet a pause of the server, so its due time
+            # follows from the quote's.
+            if self._run.is_rush_hour:
+                due_s += Random(request.number).uniform(*THINKING_S)
+                await self._run.clock.sleep_until(due_s)
 
         return await self._time_call("PlaceJob", rider.place(quote or spec, request_id=f"place-{reference}"), due_s)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from dataclasses import dataclass, field
+from random import gauss
 from typing import Any
 
 from dispatcher.core.roles import Role
@@ -44,6 +45,9 @@ MESSAGE_LABELS = {
     "go_offline": "offline request",
 }
 SEND_EVERY_S = 1.0
+# In a rush hour: the GPS error, and the length of an idle courier's drives, as standard deviations in degrees.
+NOISE_DEGREES = 3e-5
+CRUISE_DEGREES = 0.02
 # Rejection reasons that indicate a lost race, for example against a client's cancellation.
 RACE_REASONS = ("OFFER_WITHDRAWN", "OFFER_TAKEN", "JOB_ENDED")
 
@@ -157,10 +161,26 @@ class CourierApp:
             return
 
         latitude, longitude = self._drive.position_at(now_s)
+        if self._run.is_rush_hour:
+            self._cruise(now_s)
+            latitude = gauss(latitude, NOISE_DEGREES)
+            longitude = gauss(longitude, NOISE_DEGREES)
+
         self._positions.add(latitude, longitude, self._run.clock.to_unix_us(now_s) / SECOND, 0.0)
         self._run.tally.positions += 1
         if time.monotonic() >= self._uploaded_s + self._stream.upload_interval_s:
             self._upload_positions()
+
+    def _cruise(self, now_s: float) -> None:
+        """Set off for a random place nearby if the courier is idle and has stopped."""
+        if self._plan or now_s < self._drive.until_s:
+            return
+
+        run = self._run
+        start = self._drive.end
+        end = run.city.nearest(gauss(start.latitude, CRUISE_DEGREES), gauss(start.longitude, CRUISE_DEGREES))
+        seconds = run.city.leg(start, end, run.to_day_us(now_s) / SECOND).seconds
+        self._drive = Drive(start, end, now_s, now_s + seconds * run.population.pace)
 
     def _upload_positions(self) -> None:
         batch = self._positions.to_message()
@@ -229,7 +249,7 @@ class CourierApp:
 
     def _send(self, due_s: float | None = None, **content: Any) -> None:
         """Send a message. ``due_s`` is when it should have been sent, in market seconds."""
-        if self._positions:  # Flush positions buffered during overload; the server needs them to verify reports.
+        if self._positions:  # The server needs the waiting positions to verify reports.
             self._upload_positions()
 
         message = courier_pb.ConnectRequest(**content)

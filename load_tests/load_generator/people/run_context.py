@@ -64,7 +64,9 @@ class RunContext:
         before_request: Awaited with the client's ID before each order.
         skills: Skills that every courier has and every job requires.
         cancels_assigned: Whether clients who give up cancel even with a courier en route, to provoke races.
-        riders_watch: Whether every client requests a quote before ordering, then watches the job until it ends.
+        is_rush_hour: Whether every client requests a quote, thinks about it and watches their job until it ends, and
+            idle couriers cruise with GPS noise.
+        shown_positions_s: The Unix time of the exact position that each client sees while waiting, by job ID.
         feedback_refused: Counts of rejected ratings, tips and contests, keyed by error message.
     """
 
@@ -81,7 +83,8 @@ class RunContext:
     before_request: Callable[[str], Awaitable[None]] = _ignore_request
     skills: tuple[str, ...] = ()
     cancels_assigned: bool = False
-    riders_watch: bool = False
+    is_rush_hour: bool = False
+    shown_positions_s: dict[str, float] = field(default_factory=dict)
     acks: AckLog = field(default_factory=AckLog)
     tally: CourierTally = field(default_factory=CourierTally)
     feedback_refused: Counter[str] = field(default_factory=Counter)

@@ -8,6 +8,7 @@ from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from time import monotonic
 from typing import Annotated, Any
 
 import typer
@@ -23,8 +24,14 @@ from load_tests.experiments.runs import LOG_FILE
 from load_tests.load_generator.people.tokens import Wallet
 from load_tests.load_generator.playback.results import export_log, measure_log, prepare_trace_flags
 from load_tests.load_generator.playback.runner import LoadPlan, LoadResult, check_playable, describe_speeds, run_load
-from load_tests.load_generator.playback.rush_hour import ServerWatch, build_rush_hour, describe_usage
-from load_tests.load_generator.processes.server import ServerFailed, running_server
+from load_tests.load_generator.playback.rush_hour import (
+    RIDES_PER_COURIER,
+    ServerWatch,
+    build_rush_hour,
+    compute_warm_up_s,
+    describe_usage,
+)
+from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, running_server
 from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.replay.day import Day, prepare
 from load_tests.traces.errors import exit_on_trace_error
@@ -151,7 +158,12 @@ def _describe_summary(summary: dict[str, Any]) -> list[str]:
         sentences.append(describe_speeds(summary["clock_speed"], summary["speed"]))
 
     if summary["server"]:
-        sentences.append(describe_usage(summary["server"]))
+        usage = summary["server"]
+        sentences.append(describe_usage(usage))
+        sentences.append(
+            f"The server saved {'a' if usage['snapshot'] else 'no'} snapshot meanwhile."
+            f" A restart afterwards took {usage['restart_s']:g} s."
+        )
 
     if (late_ms := summary["generator_late_p99_ms"]) > MAX_GENERATOR_DELAY_MS:
         sentences.append(
@@ -232,10 +244,16 @@ RushHour = Annotated[
     int | None,
     typer.Option(
         min=1,
-        max=20_000,
+        max=50_000,
         metavar="COURIERS",
-        help="Measure the server under a synthetic load of three rides per courier per hour instead of a trace. Each "
-        "rider requests a quote and watches their ride. Runs until it reaches a steady state, or for --seconds.",
+        help="Measure the server under a synthetic load instead of a trace. Each rider requests a quote and watches "
+        "their ride. After a warm-up, it runs until it reaches a steady state, or for --seconds.",
+    ),
+]
+Rides = Annotated[
+    float | None,
+    typer.Option(
+        min=0.1, max=6, help="Rides per courier and hour in a rush hour.", show_default=f"{RIDES_PER_COURIER:g}"
     ),
 ]
 Target = Annotated[
@@ -283,6 +301,7 @@ def load(
     settings: Settings,
     trace: TraceFile = None,
     rush_hour: RushHour = None,
+    rides: Rides = None,
     target: Target = None,
     key: Key = None,
     speed: Speed = None,
@@ -318,6 +337,8 @@ def load(
             "until": until,
         }
         _reject_options(given, "--rush-hour has its own trace and server")
+    else:
+        _reject_options({"rides": rides}, "only --rush-hour has a ride rate")
     if target:
         _reject_options({"policy": policy}, "the server at --target has its own policy")
     else:
@@ -325,6 +346,7 @@ def load(
             server_flags | {"key": key}, "without --target, a temporary server is used; --out keeps its log"
         )
 
+    rides = rides or RIDES_PER_COURIER
     if speed is None:
         speed = 1.0 if rush_hour else 10.0
 
@@ -332,7 +354,7 @@ def load(
         behaviour_settings = behaviours.load(behaviour)
         check_playable(behaviour_settings)
         if rush_hour:
-            recorded_trace = build_rush_hour(rush_hour, seed, (seconds or 0) * speed)
+            recorded_trace = build_rush_hour(rush_hour, rides, seed, (seconds or 0) * speed)
         elif trace is None:
             fail("specify a trace with --trace, or a number of couriers with --rush-hour", USAGE)
         else:
@@ -356,7 +378,8 @@ def load(
             position_every_s=POSITION_EVERY_S,
             limit_s=seconds,
             extra_couriers=extra_couriers,
-            riders_watch=bool(rush_hour),
+            is_rush_hour=bool(rush_hour),
+            warm_up_s=compute_warm_up_s(rush_hour, rides) if rush_hour else 0.0,
         )
 
         if out is not None:
@@ -365,7 +388,7 @@ def load(
             has_log = server_flags["database_url"] or server_flags["data_dir"]
             result, violations = _run(plan, _run_on_target(plan, settings if has_log else None))
         else:
-            work = _run_on_new_server(plan, policy or policies.DEFAULT, out, is_rush_hour=bool(rush_hour))
+            work = _run_on_new_server(plan, policy or policies.DEFAULT, out)
             result, violations = _run(plan, work)
 
     summary = _summarise_run(plan, result, violations) | {"error_budget": ERROR_BUDGET}
@@ -438,17 +461,15 @@ async def _run_on_target(plan: LoadPlan, log_settings: Settings | None) -> tuple
     return result, verification.first_violations
 
 
-async def _run_on_new_server(
-    plan: LoadPlan, policy: str, out: Path | None, *, is_rush_hour: bool
-) -> tuple[LoadResult, list[str] | None]:
+async def _run_on_new_server(plan: LoadPlan, policy: str, out: Path | None) -> tuple[LoadResult, list[str] | None]:
     with TemporaryDirectory() as folder:
-        flags = ["--policy", policy] if is_rush_hour else prepare_trace_flags(policy, plan.day, Path(folder))
+        flags = ["--policy", policy] if plan.is_rush_hour else prepare_trace_flags(policy, plan.day, Path(folder))
         async with running_server("--market", MARKET, "--clock-speed", f"{plan.speed:g}", *flags) as server:
             server_plan = replace(plan, target=server.target, wallet=server.wallet)
-            if is_rush_hour:
-                watch = ServerWatch(server, plan.speed, plan.limit_s, _say)
+            if plan.is_rush_hour:
+                watch = ServerWatch(server, plan.speed, plan.warm_up_s, plan.limit_s, _say)
                 result = await run_load(server_plan, _say, until=watch.measure)
-                result = replace(result, usage=watch.summarise())
+                result = replace(result, usage=watch.summarise() | {"restart_s": await _time_restart(server)})
             else:
                 with progress_bar(f"Playing {plan.day.trace.metadata.name}") as report:
                     result = await run_load(server_plan, _say, report)
@@ -459,3 +480,11 @@ async def _run_on_new_server(
                 await export_log(log_settings, out / LOG_FILE)
             verification = await verify_stored(log_settings, result.acks.lines())
             return result, verification.first_violations
+
+
+async def _time_restart(server: ServerProcess) -> float:
+    """Stop and start the server, and return the seconds until it is ready again."""
+    began_s = monotonic()
+    await server.stop()
+    await server.start()
+    return round(monotonic() - began_s, 1)

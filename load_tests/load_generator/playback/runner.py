@@ -190,7 +190,8 @@ class LoadPlan:
         position_every_s: Wall-clock seconds between a courier's location updates.
         limit_s: How long to place jobs, in wall-clock seconds from the first request, or None for the whole trace.
         extra_couriers: The number of couriers to add to those in the trace. They stay online until the end.
-        riders_watch: Whether every client requests a quote and watches their job, as a rider app does.
+        is_rush_hour: Whether people behave like the users of real apps; see ``RunContext``.
+        warm_up_s: The market seconds before a rush hour is measured.
     """
 
     target: str
@@ -202,7 +203,8 @@ class LoadPlan:
     position_every_s: float
     limit_s: float | None = None
     extra_couriers: int = 0
-    riders_watch: bool = False
+    is_rush_hour: bool = False
+    warm_up_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -234,7 +236,7 @@ async def run_load(
     plan: LoadPlan,
     say: Callable[[str], None],
     report: ProgressCallback = ignore_progress,
-    until: Callable[[], Coroutine[Any, Any, None]] | None = None,
+    until: Callable[[LoadScenario, Latencies], Coroutine[Any, Any, None]] | None = None,
 ) -> LoadResult:
     """Replay the trace and wait for its jobs to finish.
 
@@ -269,7 +271,7 @@ async def run_load(
             position_every_s=min(plan.position_every_s, MAX_POSITION_AGE_S / clock.speed),
         )
 
-        end = _play(plan, load, say) if until is None else until()
+        end = _play(plan, load, say) if until is None else until(load, latencies)
         await load.run_until(end, load.keep_time(), _report(load, plan.day, report))
         await load.stop_placing()
 
@@ -313,7 +315,7 @@ def prepare_run(plan: LoadPlan, load: LoadScenario, latencies: Latencies) -> Run
         start_us=day.start_us,
         get_usual_fare=partial(BaselinePrices(day, behaviour.usual).amount, FARE) if behaviour.clients.demand else None,
         timing=latencies,
-        riders_watch=plan.riders_watch,
+        is_rush_hour=plan.is_rush_hour,
     )
 
 

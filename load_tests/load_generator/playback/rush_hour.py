@@ -6,7 +6,7 @@ import asyncio
 import csv
 import tempfile
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -17,37 +17,85 @@ from time import monotonic
 from typing import Any
 
 import aiohttp
+import numpy as np
 import psutil
 from prometheus_client.parser import text_string_to_metric_families
 
+from dispatcher.core.roles import Role
+from geo.travel.models import scalar_great_circle_m
+from geo.units import Point
+from gig.v1.page_service_pb2 import WatchOverviewRequest
+from gig.v1.page_service_pb2_grpc import PageServiceStub
+from load_tests.load_generator.people.run_context import RunContext
+from load_tests.load_generator.people.scenario import LoadScenario
+from load_tests.load_generator.playback.runner import Latencies
 from load_tests.load_generator.processes.server import ServerProcess, list_process_tree
 from load_tests.traces.reading import Trace, read_trace
 from services.runtime.event_loop import LATENCY_BUCKETS_S
+from services.runtime.settings import SNAPSHOT_EVERY
+from services.runtime.tasks import end_tasks
 
 # --- The trace
 
 START = datetime(2026, 1, 6, 18, tzinfo=UTC)
 LENGTH_S = 3600
-RIDES_PER_COURIER = 3
-# Shift starts are staggered over this many seconds.
-ARRIVAL_S = 120
+RIDES_PER_COURIER = 3.0
+# The warm-up adds this many couriers or hourly rides per second, over at least MIN_ARRIVAL_S.
+ARRIVALS_PER_S = 350
+MIN_ARRIVAL_S = 20
+# Measurement starts this many seconds after the last courier has gone online, when their riders have boarded.
+SETTLE_S = 70
+# The approximate seconds from an order to boarding, and the speed over the straight line from there on.
+BOARDING_S = 120
+STRAIGHT_MPS = 4.6
 CENTRE = (51.0, 13.0)
 # Standard deviations in degrees of latitude and longitude: 4 km around the centre, and 1.7 km around a pickup.
 CITY_SPREAD = (0.036, 0.057)
 TRIP_SPREAD = (0.0153, 0.0243)
 
 
-def build_rush_hour(couriers: int, seed: int, min_length_s: float = 0.0) -> Trace:
-    """Generate a trace of rides at a constant rate, lasting an hour or ``min_length_s``, whichever is longer."""
-    chance = Random(seed)
-    length_s = max(LENGTH_S, min_length_s)
-    ride_count = round(couriers * RIDES_PER_COURIER * length_s / 3600)
+def compute_warm_up_s(couriers: int, rides_per_hour: float) -> float:
+    """Return the market seconds from the start of a rush hour until it is measured."""
+    return max(couriers * (1 + rides_per_hour) / ARRIVALS_PER_S, MIN_ARRIVAL_S) + SETTLE_S
 
-    def draw_near(point: tuple[float, float], spread: tuple[float, float]) -> tuple[float, float]:
+
+def build_rush_hour(couriers: int, rides_per_hour: float, seed: int, min_length_s: float = 0.0) -> Trace:
+    """Generate a trace of rides at a constant rate, which lasts for an hour or ``min_length_s`` after its warm-up.
+
+    The market is busy from the start. Each ride of the hour before that would still be under way is ordered for the
+    rest of its trip, beside a courier who is just going online.
+
+    Args:
+        couriers: The size of the fleet.
+        rides_per_hour: The number of orders per courier and hour.
+        seed: The random seed.
+        min_length_s: The minimum length, in seconds.
+    """
+    chance = Random(seed)
+    arrival_s = compute_warm_up_s(couriers, rides_per_hour) - SETTLE_S
+    length_s = compute_warm_up_s(couriers, rides_per_hour) + max(LENGTH_S, min_length_s)
+
+    def draw_near(point: Point, spread: Point) -> Point:
         return chance.gauss(point[0], spread[0]), chance.gauss(point[1], spread[1])
 
     def format_time(seconds: float) -> str:
         return (START + timedelta(seconds=seconds)).isoformat(timespec="milliseconds")
+
+    def draw_rides(seconds: float) -> Iterator[tuple[float, Point, Point]]:
+        for _ in range(round(couriers * rides_per_hour * seconds / 3600)):
+            pickup = draw_near(CENTRE, CITY_SPREAD)
+            yield chance.uniform(0, seconds), pickup, draw_near(pickup, TRIP_SPREAD)
+
+    rides = [ride for ride in draw_rides(length_s) if ride[0] >= chance.uniform(0, arrival_s)]
+    homes = [draw_near(CENTRE, CITY_SPREAD) for _ in range(couriers)]
+    free_numbers = chance.sample(range(couriers), couriers)
+    for ago_s, pickup, dropoff in draw_rides(LENGTH_S):
+        trip_s = scalar_great_circle_m(*pickup, *dropoff) / STRAIGHT_MPS
+        if free_numbers and ago_s < BOARDING_S + trip_s:
+            number = free_numbers.pop()
+            done = min(ago_s / trip_s, 0.98)
+            homes[number] = pickup[0] + done * (dropoff[0] - pickup[0]), pickup[1] + done * (dropoff[1] - pickup[1])
+            rides.append((arrival_s * number / couriers, homes[number], dropoff))
 
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "rush-hour.csv")
@@ -56,16 +104,14 @@ def build_rush_hour(couriers: int, seed: int, min_length_s: float = 0.0) -> Trac
             writer.writerow(
                 ["request_time", "pickup_latitude", "pickup_longitude", "dropoff_latitude", "dropoff_longitude"]
             )
-            for at_s in sorted(chance.uniform(0, length_s) for _ in range(ride_count)):
-                pickup = draw_near(CENTRE, CITY_SPREAD)
-                writer.writerow([format_time(at_s), *pickup, *draw_near(pickup, TRIP_SPREAD)])
+            writer.writerows([format_time(at_s), *pickup, *dropoff] for at_s, pickup, dropoff in sorted(rides))
 
         with path.with_suffix(".shifts.csv").open("w", encoding="utf-8", newline="") as file:
             writer = csv.writer(file)
             writer.writerow(["courier_id", "online_time", "offline_time", "latitude", "longitude"])
-            for number in range(couriers):
-                times = format_time(ARRIVAL_S * number / couriers), format_time(length_s + LENGTH_S)
-                writer.writerow([f"courier-{number}", *times, *draw_near(CENTRE, CITY_SPREAD)])
+            for number, home in enumerate(homes):
+                times = format_time(arrival_s * number / couriers), format_time(length_s + LENGTH_S)
+                writer.writerow([f"courier-{number}", *times, *home])
 
         return read_trace(path)
 
@@ -74,8 +120,8 @@ def build_rush_hour(couriers: int, seed: int, min_length_s: float = 0.0) -> Trac
 
 # Market seconds between metrics scrapes. Scraping is part of the load, as it would be with Prometheus.
 SCRAPE_EVERY_S = 15
-# The market is steady once the jobs ended in the last WINDOW_S market seconds reach STEADY_SHARE of those placed.
-WINDOW_S = 300
+# The market is steady once, over at least WINDOW_S market seconds, STEADY_SHARE as many jobs end as are placed.
+WINDOW_S = 90
 STEADY_SHARE = 0.95
 
 
@@ -91,6 +137,8 @@ class Sample:
         children_s: The CPU time of its child processes: solvers, snapshots and PostgreSQL.
         memory_bytes: The resident memory of the main process.
         lags: The event loop lag histogram, as cumulative counts keyed by each bucket's upper bound in seconds.
+        backpressure: Whether uploads are throttled because of overload.
+        snapshot: The sequence number of the latest snapshot.
     """
 
     at_s: float
@@ -100,6 +148,8 @@ class Sample:
     children_s: float
     memory_bytes: float
     lags: dict[float, float]
+    backpressure: bool = False
+    snapshot: float = 0
 
 
 class ServerWatch:
@@ -108,23 +158,44 @@ class ServerWatch:
     Args:
         server: The running server.
         speed: Market seconds per wall-clock second.
+        warm_up_s: The market seconds before measurement starts.
         limit_s: How long to measure, in wall-clock seconds. None waits for a steady state, for up to a market hour.
         say: Called with a progress line after each scrape.
     """
 
-    def __init__(self, server: ServerProcess, speed: float, limit_s: float | None, say: Callable[[str], None]) -> None:
+    def __init__(
+        self, server: ServerProcess, speed: float, warm_up_s: float, limit_s: float | None, say: Callable[[str], None]
+    ) -> None:
+        self._warm_up_s = warm_up_s
+        self._ages_s: list[float] = []
         self._say = say
         self._server = server
         self._speed = speed
         self._limit_s = limit_s
         self._samples: list[Sample] = []
 
-    async def measure(self) -> None:
-        """Take samples until the time limit or, if there is none, until jobs finish as fast as they are placed."""
+    async def measure(self, load: LoadScenario, latencies: Latencies) -> None:
+        """Warm up, then take samples until the time limit or, if there is none, until the market is steady.
+
+        An operator has the dispatch desk open throughout. The warm-up's calls are dropped from ``latencies``, because
+        it deliberately adds work faster than any steady market would.
+        """
+        desk = asyncio.create_task(_watch_desk(load))
+        try:
+            self._say(f"Warming up for {self._warm_up_s / self._speed:.0f} s.")
+            await load.clock.sleep_until(self._warm_up_s)
+            latencies.methods.clear()
+            await self._take_samples(load.run)
+        finally:
+            await end_tasks([desk])
+
+    async def _take_samples(self, run: RunContext) -> None:
         await self._add_sample()
         end_s = monotonic() + (self._limit_s or LENGTH_S / self._speed)
         while (left_s := end_s - monotonic()) > 0:
             await asyncio.sleep(min(SCRAPE_EVERY_S / self._speed, left_s))
+            now_s = run.clock.unix_s()
+            self._ages_s += [now_s - seen_s for seen_s in run.shown_positions_s.values()]
             await self._add_sample()
 
             usage = self.summarise()
@@ -133,8 +204,10 @@ class ServerWatch:
                 return
 
     def summarise(self) -> dict[str, Any]:
-        """Return the result of ``summarise_samples`` for the run so far."""
-        return summarise_samples(self._samples, WINDOW_S / self._speed)
+        """Return the result of ``summarise_samples`` for the run so far, with the age of riders' positions."""
+        measured_s = self._samples[-1].at_s - self._samples[0].at_s
+        usage = summarise_samples(self._samples, max(measured_s - 1e-6, WINDOW_S / self._speed))
+        return usage | {"position_age_p90_s": round(float(np.quantile(self._ages_s, 0.9)), 1) if self._ages_s else None}
 
     async def _add_sample(self) -> None:
         """Scrape the server's metrics and read the CPU time of its process tree."""
@@ -167,8 +240,17 @@ class ServerWatch:
                 children_s=tree_s - times.user - times.system,
                 memory_bytes=process.memory_info().rss,
                 lags=lags,
+                backpressure=totals["gig_backpressure"] > 0,
+                snapshot=totals["gig_log_sequence"] - totals["gig_snapshot_lag_events"],
             )
         )
+
+
+async def _watch_desk(load: LoadScenario) -> None:
+    token = load.wallet.token(Role.OPERATOR, "desk")
+    stub = PageServiceStub(load.channels[0])
+    async for _ in stub.WatchOverview(WatchOverviewRequest(), metadata=[("authorization", f"Bearer {token}")]):
+        pass
 
 
 def summarise_samples(samples: list[Sample], window_s: float) -> dict[str, Any]:
@@ -195,6 +277,8 @@ def summarise_samples(samples: list[Sample], window_s: float) -> dict[str, Any]:
         "children_cores": round((last.children_s - first.children_s) / seconds, 3),
         "memory_mb": round(last.memory_bytes / 1e6),
         "max_stall_ms": None if stall_s == inf else stall_s * 1000,
+        "backpressure": any(sample.backpressure for sample in samples if sample.at_s > first.at_s),
+        "snapshot": last.snapshot > first.snapshot + SNAPSHOT_EVERY / 2,
     }
 
 
@@ -202,9 +286,12 @@ def describe_usage(usage: dict[str, Any]) -> str:
     """Format the result of ``summarise_samples`` for display."""
     stall_ms = usage["max_stall_ms"]
     stall = f"over {LATENCY_BUCKETS_S[-1]:g} s" if stall_ms is None else f"at most {stall_ms:g} ms"
+    age_s = usage.get("position_age_p90_s")
+    age = "" if age_s is None else f" Waiting riders saw positions up to {age_s:g} s old (p90)."
     state = "Steady" if usage["steady"] else "Not steady yet"
     return (
         f"{state}: {usage['placed']:,} jobs began and {usage['ended']:,} ended in the last {usage['window_s']:.0f} s."
         f" Server: {usage['cores']:.2f} cores, {usage['memory_mb']:,} MB, longest stall {stall}."
         f" Solvers, snapshots and database: {usage['children_cores']:.2f} cores."
+        f" Backpressure was {'on' if usage['backpressure'] else 'off'}.{age}"
     )

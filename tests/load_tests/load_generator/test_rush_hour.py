@@ -4,7 +4,16 @@ from __future__ import annotations
 
 from math import inf
 
-from load_tests.load_generator.playback.rush_hour import Sample, summarise_samples
+import polars as pl
+
+from load_tests.load_generator.playback.rush_hour import (
+    MIN_ARRIVAL_S,
+    START,
+    Sample,
+    build_rush_hour,
+    compute_warm_up_s,
+    summarise_samples,
+)
 
 
 def test_the_market_is_steady_one_window_after_the_first_trips_end() -> None:
@@ -36,3 +45,14 @@ def test_the_market_is_steady_one_window_after_the_first_trips_end() -> None:
         "memory_mb": 200,
         "max_stall_ms": 100,
     }
+
+
+def test_a_rush_hour_starts_with_half_of_the_fleet_busy_and_then_keeps_its_rate() -> None:
+    """A ride takes about 2 min to board and 8 min to drive, so three per hour keep a courier busy half of the time."""
+    requests = pl.DataFrame(build_rush_hour(600, 3, seed=1).requests)
+    at_s = (requests["request_time"] - START).dt.total_seconds()
+    warm_up_s = compute_warm_up_s(600, 3)
+
+    in_warm_up = 600 * 3 * (warm_up_s - MIN_ARRIVAL_S / 2) / 3600
+    assert 0.4 * 600 < (at_s < warm_up_s).sum() - in_warm_up < 0.6 * 600
+    assert 0.95 * 1800 < (at_s >= warm_up_s).sum() < 1.05 * 1800
