@@ -7,13 +7,14 @@ from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum
+from math import cos, radians
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 import shapely
 
-from geo.units import Bools, Floats, Ints
+from geo.units import METRES_PER_DEGREE, Bools, Floats, Ints
 
 # Points are processed in batches because each may fall inside hundreds of bounding boxes.
 POINTS_AT_A_TIME = 4096
@@ -101,6 +102,7 @@ class ZoneSet:
         # Queue zones have their own spatial index and numbering.
         queue_zones = [index for index, zone in enumerate(zones) if zone.rule is Rule.QUEUE]
         self._queue_index = _ZoneIndex.build(self._polygons, np.array(queue_zones, np.int64))
+        self._queue_bounds = shapely.bounds([self._polygons[index] for index in queue_zones]).reshape(-1, 4).T
         self.queue_names = tuple(zones[index].name for index in queue_zones)
         # Iterate in reverse so that the first zone wins if several share a name.
         self.queue_numbers = {name: number for number, name in reversed(list(enumerate(self.queue_names)))}
@@ -220,6 +222,15 @@ class ZoneSet:
             # Assign in reverse so that each point's first zone overwrites the others.
             queue[point[::-1]] = self._queue_number_by_zone[zone[::-1]]
         return queue
+
+    def has_queue_within(self, latitude: float, longitude: float, metres: float) -> bool:
+        """Return whether a queue zone's bounding box is within ``metres`` of the point along both axes."""
+        west, south, east, north = self._queue_bounds
+        north_degrees = metres / METRES_PER_DEGREE
+        east_degrees = north_degrees / cos(radians(latitude))
+        is_near = (south <= latitude + north_degrees) & (latitude - north_degrees <= north)
+        is_near &= (west <= longitude + east_degrees) & (longitude - east_degrees <= east)
+        return bool(is_near.any())
 
     def surge_override(self, latitude: float, longitude: float) -> float | None:
         """Return the surge multiplier that a zone sets at the point, or None."""

@@ -35,8 +35,8 @@ MAX_BATCH_SIZE = 1000
 class Batching:
     """Batching settings for location updates. A batch is sent as soon as either limit is reached.
 
-    While the server is overloaded, batches are sent at the longer interval that it asks for. No position is lost, and
-    answers and progress reports are not delayed.
+    If the server asks for a longer interval, because the market is large or overloaded, batches are sent at that
+    interval. No position is lost, and answers and progress reports are not delayed.
 
     Attributes:
         every_s: The interval between batches, in seconds.
@@ -143,6 +143,7 @@ class CourierSession:
         self._stream = CourierStream(
             connection, courier_id, handler=self, outbox=self._outbox, clock=clock, make_call=self._make_call
         )
+        self._stream.on_interval_change = self._schedule_batch
         self._limit_s = connection.retries.limit_s
 
         # The outcome of each unary RPC that a caller is awaiting, or None while it is pending.
@@ -201,6 +202,13 @@ class CourierSession:
         if len(self._batch) >= (MAX_BATCH_SIZE if self._stream.upload_interval_s else self._batching.size):
             self._send_positions()
         elif self._batch_timer is None:
+            self._schedule_batch()
+
+    def _schedule_batch(self) -> None:
+        """Set the timer for the pending positions, replacing any that was set under another upload interval."""
+        if self._batch_timer is not None:
+            self._batch_timer.cancel()
+        if self._batch:
             due_s = self._batch_sent_s + max(self._batching.every_s, self._stream.upload_interval_s)
             self._batch_timer = asyncio.get_running_loop().call_at(due_s, self._send_positions)
 

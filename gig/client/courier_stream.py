@@ -85,8 +85,9 @@ class CourierStream:
         # Set whenever the server responds to a message. Tasks clear it before waiting for the next response.
         self.responded = asyncio.Event()
 
-        # The interval between location batches requested by an overloaded server, in seconds, or 0.
+        # The interval between location batches requested by the server, in seconds, or 0.
         self.upload_interval_s = 0.0
+        self.on_interval_change: Callable[[], None] = lambda: None
         self._reconnect_window_s = 0.0
         self._has_job = False
         # Set while the app is disconnected and needs to send something other than routine positions.
@@ -210,7 +211,10 @@ class CourierStream:
     def _receive(self, response: courier_pb.ConnectResponse) -> None:
         match response.WhichOneof("message"):
             case "ack":
-                self.upload_interval_s = response.ack.upload_interval.ToMilliseconds() / 1000
+                interval_s = response.ack.upload_interval.ToMilliseconds() / 1000
+                if interval_s != self.upload_interval_s:
+                    self.upload_interval_s = interval_s
+                    self.on_interval_change()
                 for entry in self.outbox.acknowledge(response.ack.number):
                     assert isinstance(entry.message, courier_pb.ConnectRequest)
                     self._handler.on_ack(entry.message)

@@ -38,7 +38,7 @@ from services.runtime.tasks import end_tasks, start_task
 log = logging.getLogger(__name__)
 
 # The maximum number of gRPC connections, which is reduced if the open file limit is too low.
-GRPC_CONNECTIONS = 20_000
+GRPC_CONNECTIONS = 100_000
 
 # The grace period for in-flight requests at shutdown, in wall-clock seconds.
 GRACE_S = 5.0

@@ -293,10 +293,11 @@ class Positions:
 
         The intake is drained first, because apps send a position immediately before reporting a step.
         """
-        self.intake.drain()
         number = queries.numbers_by_id(self._market()).get(courier_id)
         if number is None:
             return None
+
+        self.intake.drain_for(number)
         last_ms = self.index.last_ms(number)
         if last_ms < 0:
             return None

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from math import inf
 from time import monotonic, thread_time
 
-from prometheus_client import CollectorRegistry, Counter, Histogram
+from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
 LATENCY_BUCKETS_S = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
 # The interval between lag measurements, in wall-clock seconds.
@@ -30,6 +30,8 @@ class LoopMonitor:
         self._lag = Histogram("gig_event_loop_lag_seconds", text, registry=registry, buckets=LATENCY_BUCKETS_S)
         text = "Time that the event loop spent working or waiting for a CPU. Its rate is the loop's utilisation"
         self._busy = Counter("gig_event_loop_busy_seconds", text, registry=registry)
+        text = "How strongly uploads are throttled because of overload, from 0 to 1"
+        Gauge("gig_backpressure", text, registry=registry).set_function(lambda: self.pressure)
 
     @property
     def pressure(self) -> float:

@@ -493,7 +493,11 @@ class Settings(BaseSettings):
         "1000.",
     )
     streams_per_caller: Annotated[int, Unit("streams")] = Field(64, ge=1, description="Maximum open streams per user.")
-    streams: Annotated[int, Unit("streams")] = Field(20_000, ge=1, description="Maximum open streams across all users.")
+    streams: Annotated[int, Unit("streams")] = Field(
+        100_000,
+        ge=1,
+        description="Maximum open streams across all users.",
+    )
     capacity: Annotated[int, Unit("calls per second")] = Field(
         1000,
         ge=1,

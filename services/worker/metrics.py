@@ -138,6 +138,13 @@ def _count_overdue_reviews(market: ScrapedMarket) -> int:
     return sum(timestamp_us(review.answer_by_time) < now for review in queries.reviews(market.host.market).values())
 
 
+def _read_watched_ages(market: ScrapedMarket) -> Mapping[str, float]:
+    ages_s = market.host.watches.list_position_ages_s()
+    if not ages_s:
+        return {}
+    return {str(share): float(age_s) for share, age_s in zip(QUANTILES, np.quantile(ages_s, QUANTILES), strict=True)}
+
+
 def _read_router_up(market: ScrapedMarket) -> Mapping[str, float]:
     router = market.host.runtime.routes.router
     if router is None:
@@ -267,6 +274,13 @@ FAMILIES = (
         "gig_reviews_overdue",
         "Reviews past their deadline",
         lambda market: {"": _count_overdue_reviews(market)},
+    ),
+    _Family(
+        GaugeMetricFamily,
+        "gig_watched_position_age_seconds",
+        "Age of the courier positions that clients see while they watch a job and wait for the pickup",
+        _read_watched_ages,
+        "quantile",
     ),
     _Family(
         GaugeMetricFamily,

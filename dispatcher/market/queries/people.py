@@ -15,6 +15,7 @@ from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.ledger.accounts import format_person_balance, get_open_accounts
 from dispatcher.market.engine.market import Market
+from dispatcher.market.job_model.stops import PICKUP
 from dispatcher.market.people import devices as access
 from dispatcher.market.people import personal_data
 from dispatcher.market.people.profiles import get_profile
@@ -24,7 +25,7 @@ from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.standing import Account
 from dispatcher.policy.defaults import LATE_REPORT_US
 from dispatcher.pricing.tariffs import saturate
-from geo.units import Ints
+from geo.units import Ints, from_e7
 from gig.v1 import access_service_pb2 as access_pb
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -36,6 +37,9 @@ from gig.v1 import snapshot_pb2 as snapshot_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import types_pb2 as types_pb
 from ratings.book import RatingBook, ScoreRules
+
+# A little more than a car covers in the longest upload interval.
+QUEUE_APPROACH_M = 1000.0
 
 # --- Profiles
 
@@ -338,6 +342,32 @@ def couriers_in_shift(market: Market) -> Ints:
     """Return the sorted numbers of all on-shift couriers, including those who cannot currently receive an offer."""
     columns = market.state.columns
     return np.flatnonzero(columns.available | columns.has_offer | columns.jobs | columns.on_break)
+
+
+def list_held_job_ids(market: Market, numbers: Ints) -> list[str]:
+    """Return the IDs of the jobs that these couriers have accepted and not yet finished."""
+    state = market.state
+    busy_numbers = numbers[state.columns.jobs[numbers] > 0].tolist()
+    return [job_id for number in busy_numbers for job_id in state.couriers[state.columns.ids[number]].job_ids]
+
+
+def is_awaited(market: Market, courier_id: str) -> bool:
+    """Return whether anybody is waiting for a courier. That is so unless all of their stops let riders out."""
+    jobs = market.state.jobs
+    plan = market.state.couriers[courier_id].plan
+    return any(stop.purpose == PICKUP or jobs[stop.job_id].kind != types_pb.JOB_KIND_RIDE for stop in plan)
+
+
+def is_near_queue(market: Market, courier_id: str) -> bool:
+    """Return whether a courier is in a zone queue or could soon join one, so that their turn depends on fresh fixes."""
+    state = market.state
+    if not state.zones.queue_names or state.phones is None:
+        return False
+    if courier_id in state.zone_queues.zone_of:
+        return True
+
+    latitude_e7, longitude_e7 = state.phones.positions_e7(np.array([state.courier_index[courier_id]]))
+    return state.zones.has_queue_within(from_e7(latitude_e7.item()), from_e7(longitude_e7.item()), QUEUE_APPROACH_M)
 
 
 def is_paid_by_hour(market: Market, courier_id: str) -> bool:

@@ -200,7 +200,7 @@ backoff.most = "600s"
 # A browser sends no positions while its page is in the background.
 [couriers]
 position_limit = "1800s"  # a courier with an older position gets no offers
-contact_limit = "60s"  # nor does a silent phone without alerts, after this time
+contact_limit = "60s"  # nor does a silent phone without alerts, after this time; use 90s from 15,000 couriers
 silence_limit = "7200s"  # a courier who is silent for longer goes offline
 
 [jobs]

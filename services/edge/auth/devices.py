@@ -30,7 +30,7 @@ from services.calls.errors import FailedCall
 Ask = Callable[[str, SessionRequest, Caller], Awaitable[SessionResponse]]
 # How long a market's sign-out status or key is considered fresh, in wall-clock seconds.
 FRESH_S = 2.0
-MAX_CACHED = 20_000
+MAX_CACHED = 100_000
 # An invitation without a privileged role links to the page for its first matching role in this list.
 FIRST_PAGES = {Role.COURIER: "courier", Role.CLIENT: "orders", Role.REPRESENTATIVE: "measures"}
 

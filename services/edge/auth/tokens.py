@@ -29,7 +29,7 @@ LEEWAY_S = 30.0
 # Longer tokens are rejected without being parsed. Tokens that list many groups can exceed 8 KiB.
 MAX_TOKEN_LENGTH = 16 * 1024
 # The size of the verified token cache. Verifying a signature takes 0.1 ms, and apps send the same token many times.
-MAX_CACHED = 20_000
+MAX_CACHED = 100_000
 # PyJWT verifies the signature, audience and issuer. We validate the other claims, so errors can say which is wrong.
 _PYJWT_OPTIONS: Any = {
     "verify_signature": True,

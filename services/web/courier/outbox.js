@@ -142,6 +142,11 @@ export function addPosition({ latitude, longitude, accuracy }) {
 /** Return whether anything is due for upload. Reports are always due, and flush the positions queued before them. */
 export const isDue = () => entries.some(({ positions }) => !positions || performance.now() >= nextUploadTime);
 
+/** Upload the next position at once. Call this when the courier's work changes, as the server may then need it. */
+export function resetPace() {
+  nextUploadTime = 0;
+}
+
 /** @returns {api.LocationBatch} */
 function batchOf(positions) {
   const start = Math.min(...positions.map(({ time }) => time));
@@ -209,6 +214,7 @@ async function deliver(entry) {
       await ask(/** @type {api.Method} */ (entry.method), entry.request, AbortSignal.timeout(CALL_MS));
     else await call(/** @type {api.MethodOf<"CourierService">} */ (entry.method), entry.request);
     entry.isSent = true;
+    resetPace();
   }
   stuck.delete(entry);
 }

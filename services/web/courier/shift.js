@@ -586,6 +586,7 @@ async function receive({ number, welcome, notice, offerClosed, job }) {
   if (number && BigInt(number) <= BigInt(state.lastReceived)) return;
   if (notice) await showNotice(notice);
   if (offerClosed) showClosed(offerClosed);
+  if (job) outbox.resetPace();
   if (job?.state === "JOB_STATE_CANCELLED") noteCancelled(job);
   state.lastReceived = number ?? state.lastReceived;
   sync();

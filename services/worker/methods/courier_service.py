@@ -12,7 +12,7 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import InvalidField, WrongState
 from dispatcher.core.roles import Role
 from dispatcher.core.time_zones import to_local_day
-from dispatcher.core.times import timestamp, timestamp_us
+from dispatcher.core.times import duration, timestamp, timestamp_us
 from dispatcher.explain import sentences
 from dispatcher.explain.alerts import Alert
 from dispatcher.explain.narrator import Narrator
@@ -37,11 +37,13 @@ from services.worker.methods.language import load_language
 from services.worker.methods.writes import build_command, write
 from services.worker.privacy.media_types import detect_media_type
 from services.worker.streams.offer_stream import Connect, stream_offers
+from services.worker.streams.sessions import Sessions
 
 
 class CourierService:
-    def __init__(self, runtime: MarketRuntime, connect: Connect) -> None:
+    def __init__(self, runtime: MarketRuntime, sessions: Sessions, connect: Connect) -> None:
         self._runtime = runtime
+        self._sessions = sessions
         self._connect = connect
 
     def watch_offers(self, call: Call[courier_pb.WatchOffersRequest]) -> AsyncIterator[courier_pb.WatchOffersResponse]:
@@ -196,8 +198,11 @@ class CourierService:
             raise InvalidField(*refusals[0].fields[0])
         refused = [*refusals[0].positions(), *ignored] if refusals else ignored
         accepted = len(batch.latitudes) - sum(len(positions.indices) for positions in refused)
+
+        interval_us = runtime.choose_upload_interval_us(courier_id)
+        self._sessions.note_upload_interval(courier_id, interval_us)
         return courier_pb.ReportLocationsResponse(
-            accepted=accepted, refused=refused, upload_interval=runtime.choose_upload_interval()
+            accepted=accepted, refused=refused, upload_interval=duration(interval_us) if interval_us else None
         )
 
     async def get_push_key(self, _call: Call[courier_pb.GetPushKeyRequest]) -> courier_pb.GetPushKeyResponse:

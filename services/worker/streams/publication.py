@@ -90,6 +90,8 @@ class Publication:
         """Send an event's messages to couriers' streams, and add those that may need a push alert to ``to_push``."""
         try:
             for courier_id, message in self._sessions.publish(applied):
+                if message.HasField("courier") or message.HasField("job"):
+                    self._watches.note_replanned(courier_id)
                 if courier_id in self._pushes.records:
                     to_push.setdefault(courier_id, []).append((applied, message))
         except Exception as error:

@@ -26,6 +26,7 @@ from services.worker.views.attention_sources import (
     FiringAlerts,
     OverviewSources,
     WaitExplanations,
+    build_late_job_item,
     find_backup_problems,
     find_clock_skew,
     find_late_jobs,
@@ -105,14 +106,32 @@ def count_items(sources: OverviewSources) -> dict[str, int]:
 
     Prometheus alerts are not counted, because these counts can themselves trigger alerts.
     """
-    by_kind: Counter[int] = Counter(item.kind for item in find_rare_items(sources))
+    items, late_pickups, late_jobs = _find_problems(sources)
+    by_kind: Counter[int] = Counter(item.kind for item in items)
+    by_kind[oversight_pb.ATTENTION_KIND_LATE_PICKUP] = len(late_pickups)
+    by_kind[oversight_pb.ATTENTION_KIND_LATE_JOB] = len(late_jobs)
     by_kind[STALE_POSITION] = len(sources.runtime.positions.find_old_positions(sources.runtime.clock.now()))
     return {name: by_kind[kind] for kind, name in value_names(oversight_pb.AttentionKind).items() if kind}
 
 
 def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
     """Yield all items except Prometheus alerts and stale positions, which can be numerous after a restart."""
-    urgent_items = [
+    market = sources.runtime.market
+    items, late_pickups, late_jobs = _find_problems(sources)
+    yield from items
+    for job_id, since_us in late_pickups.items():
+        courier_id = queries.job(market, job_id).courier_id
+        yield _build_jobs_item(market, oversight_pb.ATTENTION_KIND_LATE_PICKUP, [job_id], courier_id, since_us)
+    for job_id, promised_us in late_jobs.items():
+        yield build_late_job_item(sources.runtime, job_id, promised_us)
+
+
+def _find_problems(sources: OverviewSources) -> tuple[list[oversight_pb.AttentionItem], dict[str, int], dict[str, int]]:
+    """Return most items, followed by the late pickups and the late jobs, which map job IDs to when they became late.
+
+    A large market has thousands of those two, so their items are built only for a reader, not for a scrape.
+    """
+    items = [
         *(_build_incident_item(incident, sources.runtime.market) for incident in _list_incidents(sources)),
         *_find_proposals(sources.runtime.market),
         *_find_unconfirmed_jobs(sources.runtime.market),
@@ -121,28 +140,33 @@ def find_rare_items(sources: OverviewSources) -> Iterator[oversight_pb.Attention
         *_find_kept_goods(sources.runtime.market),
         *_find_setbacks(sources.runtime.market),
     ]
-    yield from urgent_items
 
     # Skip the following items for jobs that are already listed.
-    listed_ids = {job_id for item in urgent_items for job_id in (item.subject, *item.job_ids)}
-    for item in (*_find_waits_for_people(sources), *_find_late_pickups(sources)):
+    listed_ids = {job_id for item in items for job_id in (item.subject, *item.job_ids)}
+    for item in _find_waits_for_people(sources):
         if item.subject not in listed_ids:
             listed_ids.update(item.job_ids)
-            yield item
-    yield from find_late_jobs(sources, listed_ids)
-    yield from find_long_waits(sources, listed_ids)
+            items.append(item)
 
-    yield from _find_reports(sources.runtime.market)
-    yield from _find_shifts_to_check(sources.runtime)
-    yield from find_reviews_due(sources)
-    yield from find_postponed_erasures(sources)
-    yield from find_rate_warnings(sources.runtime)
-    yield from find_stale_rounds(sources)
-    yield from find_clock_skew(sources.runtime)
-    yield from find_routers_down(sources)
-    yield from find_backup_problems(sources)
-    yield from find_low_disks(sources)
-    yield from find_recent_restore(sources.runtime)
+    late_pickups = sources.live_jobs.find_late_pickups(sources.runtime.clock.now())
+    late_pickups = {job_id: since_us for job_id, since_us in late_pickups.items() if job_id not in listed_ids}
+    listed_ids.update(late_pickups)
+
+    items += [
+        *find_long_waits(sources, listed_ids),
+        *_find_reports(sources.runtime.market),
+        *_find_shifts_to_check(sources.runtime),
+        *find_reviews_due(sources),
+        *find_postponed_erasures(sources),
+        *find_rate_warnings(sources.runtime),
+        *find_stale_rounds(sources),
+        *find_clock_skew(sources.runtime),
+        *find_routers_down(sources),
+        *find_backup_problems(sources),
+        *find_low_disks(sources),
+        *find_recent_restore(sources.runtime),
+    ]
+    return items, late_pickups, find_late_jobs(sources, listed_ids)
 
 
 def _find_proposals(market: Market) -> Iterator[oversight_pb.AttentionItem]:
@@ -192,13 +216,6 @@ def _find_stuck_jobs(sources: OverviewSources) -> Iterator[oversight_pb.Attentio
             since=timestamp(stuck.since_us),
             sentence=stuck.sentence,
         )
-
-
-def _find_late_pickups(sources: OverviewSources) -> Iterator[oversight_pb.AttentionItem]:
-    kind = oversight_pb.ATTENTION_KIND_LATE_PICKUP
-    market = sources.runtime.market
-    for job_id, since_us in sources.live_jobs.find_late_pickups(sources.runtime.clock.now()).items():
-        yield _build_jobs_item(market, kind, [job_id], queries.job(market, job_id).courier_id, since_us)
 
 
 def _find_lost_jobs(runtime: MarketRuntime) -> Iterator[oversight_pb.AttentionItem]:
@@ -471,6 +488,7 @@ class AttentionList:
         if all_kinds or kind == oversight_pb.ATTENTION_KIND_ALERT:
             alerts = await self._alerts.items()
 
+        await self._sources.live_jobs.check_pickups(self._sources.runtime.clock.now)
         items = list(find_rare_items(self._sources))
         await steps.pause()
         items += _find_stale_positions(self._sources)

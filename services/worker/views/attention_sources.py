@@ -385,8 +385,8 @@ MAX_LONG_WAITS = 10
 REUSE_S = 15.0
 
 
-def find_late_jobs(sources: OverviewSources, listed_ids: Collection[str]) -> Iterator[oversight_pb.AttentionItem]:
-    """Yield an item for each job past its promised arrival time, most overdue first, skipping ``listed_ids``.
+def find_late_jobs(sources: OverviewSources, listed_ids: Collection[str]) -> dict[str, int]:
+    """Map each job that is past its promised arrival time to that time, most overdue first, skipping ``listed_ids``.
 
     Some jobs may be missing briefly after startup.
     """
@@ -399,25 +399,28 @@ def find_late_jobs(sources: OverviewSources, listed_ids: Collection[str]) -> Ite
     # Unused rows have state 0.
     late = np.flatnonzero((rows[:, Column.STATE] > 0) & (promises_us < now_us - sources.limits.late_us))
 
-    for row in late[np.argsort(promises_us[late], kind="stable")][:MAX_LATE_JOBS].tolist():
-        job_id = sources.live_jobs.ids[row]
-        promised_us = int(promises_us[row])
-        job = queries.jobs(market).get(job_id)
-        if job is None or job_id in listed_ids:
-            continue
+    late = late[np.argsort(promises_us[late], kind="stable")][:MAX_LATE_JOBS]
+    jobs = queries.jobs(market)
+    promises = zip((sources.live_jobs.ids[row] for row in late.tolist()), promises_us[late].tolist(), strict=True)
+    return {job_id: promised_us for job_id, promised_us in promises if job_id in jobs and job_id not in listed_ids}
 
-        is_held = job.state in HELD
-        who = f"Courier {job.courier_id} has accepted it" if is_held else "It still waits for a courier"
-        yield oversight_pb.AttentionItem(
-            id=market.derive_id("late job", job_id),
-            kind=oversight_pb.ATTENTION_KIND_LATE_JOB,
-            subject=job_id,
-            since=timestamp(promised_us),
-            sentence=(
-                f"Job {job_id} is {format_duration(now_us - promised_us)} late: the client was promised an arrival by "
-                f"{format_time(promised_us, queries.time_zone(market))}. {who}. Notify the client, or help the courier."
-            ),
-        )
+
+def build_late_job_item(runtime: MarketRuntime, job_id: str, promised_us: int) -> oversight_pb.AttentionItem:
+    """Build the item for a job from ``find_late_jobs``."""
+    market = runtime.market
+    job = queries.job(market, job_id)
+    who = f"Courier {job.courier_id} has accepted it" if job.state in HELD else "It still waits for a courier"
+    delay = format_duration(runtime.clock.now() - promised_us)
+    return oversight_pb.AttentionItem(
+        id=market.derive_id("late job", job_id),
+        kind=oversight_pb.ATTENTION_KIND_LATE_JOB,
+        subject=job_id,
+        since=timestamp(promised_us),
+        sentence=(
+            f"Job {job_id} is {delay} late: the client was promised an arrival by "
+            f"{format_time(promised_us, queries.time_zone(market))}. {who}. Notify the client, or help the courier."
+        ),
+    )
 
 
 def find_long_waits(sources: OverviewSources, listed_ids: Collection[str]) -> Iterator[oversight_pb.AttentionItem]:

@@ -58,7 +58,7 @@ async def test_a_watch_follows_the_courier_until_the_job_ends(market) -> None:
     assert not ended.HasField("courier")
 
 
-async def test_positions_come_at_the_policys_rate_and_a_new_arrival_time_at_once(market) -> None:
+async def test_a_fix_that_comes_too_soon_is_replaced_by_the_next(market) -> None:
     bo = CourierClient(market.couriers, "bo")
     job = await accepted(market, bo)
     watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), timeout=30)
@@ -99,3 +99,83 @@ async def test_clients_cannot_compute_from_the_answers_how_far_from_home_the_pic
     assert seen.pickup_distance_metres == 0
     assert seen.announced_pickup_time.ToMicroseconds() % (60 * SECOND) == 0
     assert (await market.jobs.GetJob(get, metadata=caller("operator", "olu"))).job.pickup_distance_metres > 3000
+
+
+async def test_a_fix_that_comes_too_soon_is_shown_when_its_turn_comes(market) -> None:
+    bo = CourierClient(market.couriers, "bo")
+    job = await accepted(market, bo)
+    with market.host.watches.watch(job.job_id) as updates:
+        await drive(market, bo, 40.74, 200)
+        updates.get_nowait()
+        await drive(market, bo, 40.7402, 1)
+        assert updates.empty()
+
+        market.clock.wait(3)
+        await market.host.watches.update_couriers()
+        assert updates.get_nowait().courier.position.latitude == pytest.approx(40.7402)
+
+
+async def test_in_a_large_market_a_fix_moves_the_car_and_etas_follow_later(market, monkeypatch) -> None:
+    monkeypatch.setattr("services.worker.streams.watches.MANY_WATCHES", 1)
+    bo = CourierClient(market.couriers, "bo")
+    job = await accepted(market, bo)
+    ann = caller("client", "ann")
+    watch = market.jobs.WatchJob(job_service_pb.WatchJobRequest(job_id=job.job_id), metadata=ann, timeout=30)
+    await watch.read()
+
+    async def drive_and_compare(latitude: float, seconds: float) -> tuple[job_pb.Job, job_pb.Job]:
+        await drive(market, bo, latitude, seconds)
+        fetched = await market.jobs.GetJob(job_service_pb.GetJobRequest(job_id=job.job_id), metadata=ann)
+        return (await watch.read()).job, fetched.job
+
+    first, fetched = await drive_and_compare(40.74, 200)
+    assert first == fetched
+
+    moved, fetched = await drive_and_compare(40.739, EVERY_S)
+    assert moved.courier.position == fetched.courier.position != first.courier.position
+    assert moved.courier.expected_pickup_time == first.courier.expected_pickup_time
+    assert moved.courier.expected_pickup_time != fetched.courier.expected_pickup_time
+
+    later, fetched = await drive_and_compare(40.738, 10)
+    assert later == fetched
+
+
+async def test_in_a_large_market_a_car_that_nears_home_is_coarse_at_once(market, monkeypatch) -> None:
+    monkeypatch.setattr("services.worker.streams.watches.MANY_WATCHES", 1)
+    monkeypatch.setattr("services.worker.streams.watches.MANY_ETA_EVERY_US", 3600 * SECOND)
+    monkeypatch.setattr("services.worker.streams.watches.MANY_REFRESH_US", 3600 * SECOND)
+    bo = CourierClient(market.couriers, "bo")
+    job = await accepted(market, bo)
+    with market.host.watches.watch(job.job_id) as updates:
+        await drive(market, bo, 40.7412, 100)
+        assert updates.get_nowait().courier.position.latitude == pytest.approx(40.7412)
+        await drive(market, bo, 40.7212, 100)
+        assert updates.get_nowait().courier.position.latitude == pytest.approx(40.72)
+
+
+async def test_a_step_in_another_job_of_the_plan_is_sent_without_a_fix(pool, postgres, tmp_path) -> None:
+    async with hand_market(pool, postgres, tmp_path, policy.load("shared")) as market:
+        bo = CourierClient(market.couriers, "bo")
+        first = await accepted(market, bo)
+        second = (await market.jobs.PlaceJob(place_request("eve", (40.755, -73.98)))).job
+        await market.round()
+        await bo.accept((await bo.offer()).offer_id)
+        await market.host.watches.update_couriers()
+
+        with market.host.watches.watch(second.job_id) as updates:
+            before = market.host.courier_views.get_views([second.job_id])[second.job_id].courier
+            await bo.report(first.job_id, "PICKED_UP")
+            await market.host.watches.update_couriers()
+            assert updates.get_nowait().courier.stops_before == before.stops_before - 1
+
+
+async def test_the_age_of_positions_counts_only_clients_who_wait(market) -> None:
+    bo = CourierClient(market.couriers, "bo")
+    job = await accepted(market, bo)
+    with market.host.watches.watch(job.job_id):
+        await drive(market, bo, 40.74, 200)
+        market.clock.wait(7)
+        assert market.host.watches.list_position_ages_s() == [pytest.approx(7, abs=1)]
+
+        await bo.report(job.job_id, "ARRIVED")
+        assert market.host.watches.list_position_ages_s() == []
