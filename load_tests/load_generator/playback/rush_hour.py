@@ -123,6 +123,8 @@ SCRAPE_EVERY_S = 15
 # The market is steady once, over at least WINDOW_S market seconds, STEADY_SHARE as many jobs end as are placed.
 WINDOW_S = 90
 STEADY_SHARE = 0.95
+# This message occurs only in the warm-up, so its figures are kept.
+GO_ONLINE = "Connect/go_online"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -184,7 +186,7 @@ class ServerWatch:
         try:
             self._say(f"Warming up for {self._warm_up_s / self._speed:.0f} s.")
             await load.clock.sleep_until(self._warm_up_s)
-            latencies.methods.clear()
+            latencies.methods = {name: tally for name, tally in latencies.methods.items() if name == GO_ONLINE}
             await self._take_samples(load.run)
         finally:
             await end_tasks([desk])

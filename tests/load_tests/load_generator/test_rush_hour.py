@@ -44,6 +44,8 @@ def test_the_market_is_steady_one_window_after_the_first_trips_end() -> None:
         "children_cores": 0.1,
         "memory_mb": 200,
         "max_stall_ms": 100,
+        "backpressure": False,
+        "snapshot": False,
     }
 
 
