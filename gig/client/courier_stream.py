@@ -205,6 +205,7 @@ class CourierStream:
         self._call = None
         self._writer = None
         self.upload_interval_s = 0.0
+        self.on_interval_change()
         for task in self._tasks:
             task.cancel()
 

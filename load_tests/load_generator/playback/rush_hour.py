@@ -17,6 +17,7 @@ from time import monotonic
 from typing import Any
 
 import aiohttp
+import grpc
 import numpy as np
 import psutil
 from prometheus_client.parser import text_string_to_metric_families
@@ -24,6 +25,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from dispatcher.core.roles import Role
 from geo.travel.models import scalar_great_circle_m
 from geo.units import Point
+from gig.client.errors import parse_rpc_error
 from gig.v1.page_service_pb2 import WatchOverviewRequest
 from gig.v1.page_service_pb2_grpc import PageServiceStub
 from load_tests.load_generator.people.run_context import RunContext
@@ -33,7 +35,6 @@ from load_tests.load_generator.processes.server import ServerProcess, list_proce
 from load_tests.traces.reading import Trace, read_trace
 from services.runtime.event_loop import LATENCY_BUCKETS_S
 from services.runtime.settings import SNAPSHOT_EVERY
-from services.runtime.tasks import end_tasks
 
 # --- The trace
 
@@ -179,17 +180,13 @@ class ServerWatch:
     async def measure(self, load: LoadScenario, latencies: Latencies) -> None:
         """Warm up, then take samples until the time limit or, if there is none, until the market is steady.
 
-        An operator has the dispatch desk open throughout. The warm-up's calls are dropped from ``latencies``, because
+        An operator has the dispatch desk open meanwhile. The warm-up's calls are dropped from ``latencies``, because
         it deliberately adds work faster than any steady market would.
         """
-        desk = asyncio.create_task(_watch_desk(load))
-        try:
-            self._say(f"Warming up for {self._warm_up_s / self._speed:.0f} s.")
-            await load.clock.sleep_until(self._warm_up_s)
-            latencies.methods = {name: tally for name, tally in latencies.methods.items() if name == GO_ONLINE}
-            await self._take_samples(load.run)
-        finally:
-            await end_tasks([desk])
+        self._say(f"Warming up for {self._warm_up_s / self._speed:.0f} s.")
+        await load.clock.sleep_until(self._warm_up_s)
+        latencies.methods = {name: tally for name, tally in latencies.methods.items() if name == GO_ONLINE}
+        await load.run_until(self._take_samples(load.run), _watch_desk(load))
 
     async def _take_samples(self, run: RunContext) -> None:
         await self._add_sample()
@@ -249,10 +246,13 @@ class ServerWatch:
 
 
 async def _watch_desk(load: LoadScenario) -> None:
-    token = load.wallet.token(Role.OPERATOR, "desk")
-    stub = PageServiceStub(load.channels[0])
-    async for _ in stub.WatchOverview(WatchOverviewRequest(), metadata=[("authorization", f"Bearer {token}")]):
-        pass
+    """Read the desk's stream until cancelled. Raises CallError if it fails."""
+    metadata = [("authorization", f"Bearer {load.wallet.token(Role.OPERATOR, 'desk')}")]
+    try:
+        async for _ in PageServiceStub(load.channels[0]).WatchOverview(WatchOverviewRequest(), metadata=metadata):
+            pass
+    except grpc.aio.AioRpcError as error:
+        raise parse_rpc_error(error, "PageService/WatchOverview") from None
 
 
 def summarise_samples(samples: list[Sample], window_s: float) -> dict[str, Any]:

@@ -249,11 +249,11 @@ async function attempt(entry, refused, hasFailed = stuck.has(entry)) {
   }
 }
 
-/** Return whether an entry is blocked: by a wrong code, an in-flight request, a backoff or an earlier entry. */
+/** Return whether an entry waits for a wrong code, an in-flight request, a backoff, the pace or an earlier entry. */
 function isHeld(entry) {
   if (entry.hasWrongCode || sending.has(entry) || stuck.get(entry)?.retryTime > performance.now()) return true;
   const earlier = entries.filter(({ key, isSent }) => key < entry.key && !isSent);
-  if (entry.positions) return earlier.some(({ positions }) => positions);
+  if (entry.positions) return !isDue() || earlier.some(({ positions }) => positions);
   // Shift and break taps stay in order. GoOffline waits for all job reports, or it could release a collected job.
   const waitsFor = ({ jobId, tapTime }) =>
     jobId ? jobId === entry.jobId || entry.method === "GoOffline" : tapTime && entry.tapTime;

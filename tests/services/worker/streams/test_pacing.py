@@ -14,7 +14,6 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.oversight_service_pb2 import SetZonesRequest
 from services.ingest import backpressure
-from services.worker.streams.connection import MAX_SKIPPED_ACKS
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE, MarketHarness, north
 from tests.support.signing import WALLET
@@ -78,7 +77,7 @@ async def test_the_interval_follows_the_ride_on_the_stream_and_in_unary_calls(ma
 async def test_batches_that_skip_their_ack_get_none_while_the_interval_is_unchanged(market) -> None:
     bo = CourierClient(market.couriers, "bo")
     await bo.online(HERE)
-    for count in range(1, 2 * MAX_SKIPPED_ACKS):
+    for count in range(1, 5):
         await bo.send(locations=FIX, skip_ack=True)
         while market.host.positions.intake.accepted < count:
             market.host.positions.intake.drain()
