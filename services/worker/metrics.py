@@ -280,7 +280,7 @@ FAMILIES = (
         "gig_watched_position_age_seconds",
         "Age of the courier positions that clients see while they watch a job and wait for the pickup",
         _read_watched_ages,
-        "quantile",
+        "share",
     ),
     _Family(
         GaugeMetricFamily,

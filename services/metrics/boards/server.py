@@ -109,9 +109,9 @@ DELAYS = Row(
         ),
         lines(
             "Event loop utilisation",
-            "The share of time that the busiest process is working. Requests queue from about 85 %.",
+            "The share of time that the busiest process is working. From 85 %, requests queue and uploads slow.",
             Unit.SHARE,
-            "max(gig:event_loop_busy:ratio5m)",
+            {"utilisation": "max(gig:event_loop_busy:ratio5m)", "backpressure": "max(gig_backpressure)"},
             span=Span.FIVE_MINUTES,
             empty=NO_PROCESS,
             limit=Limit(0.85, "EventLoopSaturated"),
@@ -152,9 +152,12 @@ INPUTS = Row(
         ),
         lines(
             "Location age",
-            "90% of online couriers have sent a location update within this time.",
+            "90% of positions are newer than this. Large markets ask idle couriers for fewer updates.",
             Unit.SECONDS,
-            current("gig_ping_age_seconds", 'share="0.9"'),
+            {
+                "all couriers": current("gig_ping_age_seconds", 'share="0.9"'),
+                "seen by waiting clients": current("gig_watched_position_age_seconds", 'share="0.9"'),
+            },
             empty="No couriers online in this period",
             limit=Limit(120, "PositionsStale"),
         ),

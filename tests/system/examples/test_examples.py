@@ -17,6 +17,7 @@ from pathlib import Path
 import numpy as np
 import polars as pl
 import pytest
+import typer
 from typer.testing import CliRunner
 
 from examples import ride_baselines, ride_days
@@ -245,6 +246,19 @@ def test_under_shortage_rides_keep_up_with_an_assignment_by_pickup_time() -> Non
     assert ours["rides"] >= 0.97 * plain["rides"] > oldest_first["rides"]
     assert ours["wait_s"] < plain["wait_s"] < oldest_first["wait_s"]
     assert ours["to_pickups_h"] < plain["to_pickups_h"]
+
+
+def test_the_ride_comparison_names_a_missing_file(tmp_path: Path) -> None:
+    main = runpy.run_path(str(EXAMPLES / "ride_baselines.py"))["main"]
+    with pytest.raises(typer.BadParameter, match=r"train_1000\.csv is missing"):
+        main(["porto"], tmp_path)
+
+
+def test_a_trip_in_porto_runs_from_its_first_fix_to_its_last(tmp_path: Path) -> None:
+    usable = [[-8.6, 41.1 + 0.001 * number] for number in range(11)]
+    pl.DataFrame({"POLYLINE": [str(usable), str(usable[:3]), "[]"]}).write_csv(tmp_path / "trips.csv")
+    read_porto = runpy.run_path(str(EXAMPLES / "ride_days.py"))["read_porto"]
+    assert read_porto(tmp_path / "trips.csv").rows() == [pytest.approx((41.1, -8.6, 41.11, -8.6, 150))]
 
 
 def test_a_rule_compared_with_itself_differs_by_nothing() -> None:
