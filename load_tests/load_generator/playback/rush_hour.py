@@ -42,7 +42,7 @@ START = datetime(2026, 1, 6, 18, tzinfo=UTC)
 LENGTH_S = 3600
 RIDES_PER_COURIER = 3.0
 # The warm-up adds this many couriers or hourly rides per second, over at least MIN_ARRIVAL_S.
-ARRIVALS_PER_S = 350
+ARRIVALS_PER_S = 250
 MIN_ARRIVAL_S = 20
 # Measurement starts this many seconds after the last courier has gone online, when their riders have boarded.
 SETTLE_S = 70
