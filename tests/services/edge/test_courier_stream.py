@@ -197,6 +197,7 @@ async def test_an_app_gets_exactly_the_acknowledgements_that_it_waits_for(togeth
         ended = asyncio.Event()
         outbox.interrupt = ended.set
         numbers = range(together, 5, together)
+        outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=0)))  # tells the app its upload interval
 
         for number, skip in enumerate(skips, 1):
             outbox.note_request(courier_pb.ConnectRequest(number=number, locations={}, skip_ack=skip))
@@ -206,4 +207,19 @@ async def test_an_app_gets_exactly_the_acknowledgements_that_it_waits_for(togeth
         await ended.wait()
 
         awaited = [number for number in numbers if not all(skips[number - together : number])]
-        assert [response.ack.number for response in app.received] == awaited
+        assert [response.ack.number for response in app.received] == [0, *awaited]
+
+
+async def test_an_app_that_skips_acknowledgements_still_learns_each_upload_interval() -> None:
+    app = App()
+    outbox = StreamOutbox(app.write)
+    ended = asyncio.Event()
+    outbox.interrupt = ended.set
+
+    for number, seconds in enumerate([0, 0, 30, 30, 0], 1):
+        outbox.note_request(courier_pb.ConnectRequest(number=number, locations={}, skip_ack=True))
+        outbox.send(courier_pb.ConnectResponse(ack=courier_pb.Ack(number=number, upload_interval={"seconds": seconds})))
+    outbox.end()
+    await ended.wait()
+
+    assert [response.ack.number for response in app.received] == [1, 3, 5]
