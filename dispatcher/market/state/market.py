@@ -194,6 +194,7 @@ class MarketState:
 
         self.job_rules = build_job_rules(policy)
         self.parameters = Parameters.from_policy(policy)
+        self.ride_pickups.clear()
 
         self.forget_us = 0
         for job_id in self.visits:

@@ -17,7 +17,7 @@ from gig.v1 import offer_pb2 as offer_pb
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.courier_service_pb2 import GoOfflineRequest, SetDestinationRequest
 from gig.v1.job_service_pb2 import CancelJobRequest
-from gig.v1.oversight_service_pb2 import SetZonesRequest
+from gig.v1.oversight_service_pb2 import SetPolicyRequest, SetZonesRequest
 from matching.solve.round import solve
 from tests.sizes import costly
 from tests.support.kit import HERE, LatLng, MarketHarness, intervention, north, place_at
@@ -261,3 +261,22 @@ def test_a_client_learns_nothing_about_exact_positions(car_m: float, riders_m: f
 
     # HERE is the centre of a coarse cell, which extends 555 m to the north and south.
     assert explain(north(car_m), riders_m / SPEED_MPS) == explain(HERE, 0)
+
+
+def test_a_new_capacity_applies_to_recent_rides_as_it_would_after_a_restart() -> None:
+    harness = market()
+    for number in range(3):
+        harness.online(f"car-{number}")
+        harness.place(f"recent-{number}", f"rider-{number}", pickup=HERE, load={"persons": 3})
+        harness.round()
+        offer = harness.market.state.offers.open[harness.job(f"recent-{number}").offer_id]
+        harness.answer(offer.offer_id, offer.courier_id)
+    assert not is_offered(harness, 400)
+
+    # Parties of three no longer fit into a car, so they are not the rides that Bo could wait for.
+    smaller = apply_changes(
+        harness.market.state.policy, 'capacities = [{vehicle_type = "VEHICLE_TYPE_CAR", capacity = {persons = 2}}]'
+    )
+    harness.do(Command(SetPolicyRequest(operator_id="olu", policy=smaller)))
+    harness.round()
+    assert harness.state() == "OFFERED"
