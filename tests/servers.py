@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+import gc
 import shutil
 from collections.abc import AsyncIterator, Generator, Iterator
 
 import asyncpg
+import grpc
 import pytest
 
 from dispatcher.log.store import open_pool
@@ -33,6 +36,18 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
             unthrottle(patch.setattr)
             patch.setattr(ServerProcess, "launcher", LAUNCHER)
         return (yield)
+
+
+@pytest.fixture(scope="session", autouse=True)
+async def end_open_streams() -> AsyncIterator[None]:
+    """End the streams that tests left open. gRPC prints a traceback if one ends after the event loop has closed."""
+    yield
+    for call in gc.get_objects():
+        if issubclass(type(call), grpc.aio.Call):
+            call.cancel()
+
+    if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+        await asyncio.wait(tasks, timeout=1)
 
 
 @pytest.fixture(scope="session")

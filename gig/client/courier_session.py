@@ -271,8 +271,7 @@ class CourierSession:
                 raise
         finally:
             if self._stream_task is not None:
-                self._stream_task.cancel()
-                await asyncio.gather(self._stream_task, return_exceptions=True)
+                await self._stream.stop(self._stream_task)
             if self._file is not None:
                 self._file.close()
 

@@ -26,6 +26,8 @@ LATE_REPORT_S = 5.0
 PASS_AFTER_S = 5.0
 # Idle seconds before the client sends a keepalive request. The server closes idle streams after 40 s.
 KEEP_ALIVE_S = 32.0
+# How long to wait for the server to end the stream before cancelling it, in seconds.
+STOP_LIMIT_S = 1.0
 # A courier with a job reconnects within this fraction of the server's reconnect window.
 BUSY_SHARE = 1 / 3
 _ALREADY_EXISTS: int = grpc.StatusCode.ALREADY_EXISTS.value[0]
@@ -90,6 +92,7 @@ class CourierStream:
         self.on_interval_change: Callable[[], None] = lambda: None
         self._reconnect_window_s = 0.0
         self._has_job = False
+        self._is_stopping = False
         # Set while the app is disconnected and needs to send something other than routine positions.
         self._is_urgent = asyncio.Event()
 
@@ -120,8 +123,25 @@ class CourierStream:
             self._is_urgent.set()
         self._write_soon()
 
+    async def stop(self, task: asyncio.Task[None]) -> None:
+        """End the stream and ``task``, which is running it.
+
+        The server gets a moment to end the stream itself. gRPC finishes a cancelled call in the background, and prints
+        an error if the event loop has closed by then.
+        """
+        self._is_stopping = True
+        try:
+            with contextlib.suppress(TimeoutError, *_WRITE_ERRORS):
+                async with asyncio.timeout(STOP_LIMIT_S):
+                    if self._call is not None:
+                        await self._call.done_writing()
+                        await asyncio.wait([task])
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+
     async def run(self) -> None:
-        """Keep the stream connected until cancelled.
+        """Keep the stream connected until stopped.
 
         The first connection must succeed within ``Retries.limit_s``.
 
@@ -151,6 +171,8 @@ class CourierStream:
                 was_connected = self.is_connected
                 self._end_stream(call)
 
+            if self._is_stopping:
+                return
             self._handler.on_disconnect(error)
             await self._connection.wait_after(error, attempts, metadata)
             if not was_connected and self._reconnect_window_s and not self.outbox.has_reports:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import grpc
 import pytest
 
 from dispatcher.core.times import timestamp_us
@@ -411,3 +412,13 @@ async def test_a_flush_ends_although_sent_positions_asked_for_no_acknowledgement
         await courier.flush()
 
     assert skips == [True] * 4 + [False] + [True] * 2
+
+
+async def test_closing_ends_the_stream_instead_of_leaving_grpc_a_cancellation(market, wire, monkeypatch) -> None:
+    monkeypatch.setattr(courier_stream, "STOP_LIMIT_S", 60.0)
+    async with courier_client(market, wire) as client:
+        await client.go_online(HERE)
+        await client.flush()
+        call = client._session._stream._call
+
+    assert await call.code() == grpc.StatusCode.OK
