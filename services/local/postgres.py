@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import logging
 import os
 import pwd
 import shutil
@@ -23,7 +24,11 @@ import psutil
 from services.local.postgres_programs import ProgramsMissing, find_programs
 from services.runtime.process import end_with_parent
 
+log = logging.getLogger(__name__)
+
 START_LIMIT_S = 60.0
+# How long the server may take to begin shutting down, and then to finish.
+RESPONSE_LIMIT_S = 3.0
 STOP_LIMIT_S = 30.0
 # Linux limits socket paths to 107 bytes, and PostgreSQL appends /.s.PGSQL.5432 and a lock file suffix.
 MAX_SOCKET_DIR_LENGTH = 80
@@ -155,12 +160,16 @@ class EmbeddedPostgres:
         (self.data_dir / "database.url").write_text(self.dsn, encoding="utf-8")
 
     def stop(self) -> None:
-        """Stop the server."""
+        """Stop the server, or kill it if it does not respond. Committed transactions survive either way."""
         if self._process is not None and self._process.poll() is None:
             self._process.send_signal(signal.SIGINT)
             try:
-                self._process.wait(STOP_LIMIT_S)
+                with suppress(subprocess.TimeoutExpired):
+                    self._process.wait(RESPONSE_LIMIT_S)
+                # A working server changes its status at once, even if its last checkpoint takes a while.
+                self._process.wait(0 if self._is_ready() else STOP_LIMIT_S)
             except subprocess.TimeoutExpired:
+                log.warning("PostgreSQL does not stop, so it is killed. It will recover on the next start")
                 _kill_with_children(self._process.pid)
                 self._process.wait()
         self._process = None

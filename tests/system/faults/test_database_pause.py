@@ -52,3 +52,16 @@ async def test_a_market_resumes_with_every_acknowledged_job(paused: str, monkeyp
             events = store.LogReader(pool, "main").read()
             assert acknowledged <= {event.job_placed.job.job_id async for event in events}
     shutil.rmtree(folder)
+
+
+def test_a_hung_database_is_killed_without_waiting_for_its_checkpoint(caplog, monkeypatch) -> None:
+    monkeypatch.setattr("services.local.postgres.STOP_LIMIT_S", 86_400)
+    folder = make_data_directory()
+    with running_postgres(folder) as postgres:
+        postmaster = psutil.Process(postgres.pid)
+        postmaster.suspend()
+        postgres.stop()
+
+    assert not postmaster.is_running()
+    assert "PostgreSQL does not stop" in caplog.text
+    shutil.rmtree(folder)
