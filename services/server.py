@@ -24,7 +24,7 @@ from services.calls.call import Call
 from services.calls.caller import EDGE
 from services.edge.edge import Edge, EdgeConfig, load_edge_config
 from services.local.postgres import EmbeddedPostgres
-from services.metrics.prometheus import EmbeddedPrometheus, reserve_port
+from services.metrics.prometheus import EmbeddedPrometheus, reserve_port, watch_alertmanager
 from services.runtime.disks import register_disks
 from services.runtime.market_settings import resolve_market_settings
 from services.runtime.metrics import Registry, make_process_registry
@@ -234,9 +234,11 @@ class Server:
         if self._prometheus is None:
             return {}
 
-        # This task is deliberately unsupervised, because dispatch must continue if it fails.
-        task = asyncio.create_task(self._prometheus.keep_running(registry, edge.devices.url, edge.prometheus))
-        self._cleanup.push_async_callback(end_tasks, [task])
+        # These tasks are deliberately unsupervised, because dispatch must continue if they fail.
+        tasks = [asyncio.create_task(self._prometheus.keep_running(registry, edge.devices.url, edge.prometheus))]
+        if self._settings.alertmanager:
+            tasks.append(asyncio.create_task(watch_alertmanager(self._settings.alertmanager)))
+        self._cleanup.push_async_callback(end_tasks, tasks)
         return {"prometheus": self._prometheus.port}
 
     def _start_postgres(self) -> str:

@@ -20,6 +20,7 @@ from threading import Thread
 from time import monotonic
 from typing import Any
 
+import aiohttp
 import yaml
 
 from dispatcher.core.times import to_unix_us
@@ -255,6 +256,9 @@ class _MetricsHandler(BaseHTTPRequestHandler):
             self.wfile.write(body)
 
 
+ALERTMANAGER_CHECK_S = 30.0
+
+
 class EmbeddedPrometheus:
     """A Prometheus instance that the server runs for itself on a loopback port."""
 
@@ -306,6 +310,27 @@ class EmbeddedPrometheus:
         finally:
             status.url = ""
             status.reason = NoPrometheus.STOPPED
+
+
+async def watch_alertmanager(address: str, every_s: float = ALERTMANAGER_CHECK_S) -> None:
+    """Log when the Alertmanager at ``host:port`` becomes unreachable and when it returns, until cancelled."""
+    was_ready = True
+    async with aiohttp.ClientSession(raise_for_status=True, timeout=aiohttp.ClientTimeout(total=10)) as session:
+        while True:
+            try:
+                async with session.get(f"http://{address}/-/ready"):
+                    if not was_ready:
+                        log.info("Alertmanager at %s is reachable again", address)
+                was_ready = True
+            except (aiohttp.ClientError, TimeoutError) as error:
+                if was_ready:
+                    log.warning(
+                        "Alertmanager at %s is unreachable, so nobody receives alerts: %s",
+                        address,
+                        str(error) or "timeout",
+                    )
+                was_ready = False
+            await asyncio.sleep(every_s)
 
 
 async def _wait_for_program(status: PrometheusStatus) -> str:

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import re
 from pathlib import Path
 
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
 
+from services.metrics import prometheus
 from services.metrics.prometheus import ScrapeTarget, build_config
 from services.runtime.settings import SettingsError, resolve
+from services.runtime.tasks import end_tasks
 from services.server import Server
 
 ROOT = Path(__file__).parents[2]
@@ -40,3 +46,24 @@ async def test_a_server_without_the_embedded_prometheus_rejects_the_setting(flag
     settings = resolve({"alertmanager": "127.0.0.1:9093", "data_dir": tmp_path} | flags)
     with pytest.raises(SettingsError, match="only to the embedded Prometheus"):
         await Server(settings).run()
+
+
+async def test_the_log_says_once_when_alertmanager_goes_away_and_when_it_returns(caplog) -> None:
+    statuses = iter([200, 503, 503, 200, 200])
+    is_over = asyncio.Event()
+
+    async def ready(_request: web.Request) -> web.Response:
+        status = next(statuses, None)
+        if status is None:
+            is_over.set()
+        return web.Response(status=status or 200)
+
+    caplog.set_level(logging.INFO, prometheus.log.name)
+    application = web.Application()
+    application.router.add_get("/-/ready", ready)
+    async with TestServer(application, host="127.0.0.1") as server:
+        watch = asyncio.create_task(prometheus.watch_alertmanager(f"127.0.0.1:{server.port}", every_s=0))
+        await is_over.wait()
+        await end_tasks([watch])
+
+    assert [record.levelname for record in caplog.records if "Alertmanager" in record.message] == ["WARNING", "INFO"]
