@@ -48,8 +48,9 @@ test-system: setup $(VENV)/.node $(VENV)/.nats
 test-pages: setup
 	$(VENV)/bin/pytest --durations=30 tests/system/pages
 
-# Run everything that CI omits: the largest test inputs, Ray, VROOM and calibration. Do this before a release.
+# Run everything that CI omits: fresh seeds, the largest inputs, Ray, VROOM and calibration. Do this before a release.
 test-slow: setup-system
+	$(VENV)/bin/python -m tests.soak
 	$(VENV)/bin/pytest --slow -m sized
 	$(VENV)/bin/pytest --slow -m sized tests/system $(SLOW:%=--ignore %)
 	$(VENV)/bin/pytest --slow -n 0 $(SLOW)

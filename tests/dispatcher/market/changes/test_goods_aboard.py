@@ -183,3 +183,12 @@ def test_a_delivery_after_all_comes_next_in_a_tour() -> None:
     harness.progress("TRY_AGAIN", "near", place=place_at(north(1020)))
 
     assert queries.courier(harness.market, "bo").plan[0].job_id == "near"
+
+
+def test_resuming_a_cancelled_delivery_with_a_waiver_costs_the_agreed_fare_and_no_more() -> None:
+    bench = aboard()
+    cancel(bench)
+    assert bench.job().fare.total.minor_units < 1200
+
+    move_stop(bench, DROPOFF_ID, place_at(north(6000)), accept_late=True)
+    assert bench.job().fare.total.minor_units == 1200
