@@ -59,7 +59,12 @@ class AsyncOperatorClient(AsyncClient):
         return self._connection.paginate(self._connection.oversight.ListAttention, request, lambda page: page.items)
 
     async def set_policy(
-        self, policy: policy_pb.Policy, effective: datetime | None = None, *, request_id: str = ""
+        self,
+        policy: policy_pb.Policy,
+        effective: datetime | None = None,
+        *,
+        based_on: policy_pb.Policy | None = None,
+        request_id: str = "",
     ) -> oversight_pb.SetPolicyResponse:
         """Announce a new policy.
 
@@ -67,6 +72,7 @@ class AsyncOperatorClient(AsyncClient):
             policy: The complete new policy.
             effective: When the policy takes effect, which must be after the notice period and within 366 days. Defaults
                 to the end of the notice period.
+            based_on: The policy that you edited. Required to remove a parameter or to set it to 0.
             request_id: An idempotency key. Generated automatically if omitted.
 
         Raises:
@@ -78,6 +84,7 @@ class AsyncOperatorClient(AsyncClient):
             operator_id=self._person_id,
             policy=policy,
             effective_time=to_timestamp(effective, "effective"),
+            based_on=based_on,
         )
         return await self._connection.call(self._connection.oversight.SetPolicy, request)
 
@@ -165,7 +172,7 @@ class AsyncOperatorClient(AsyncClient):
         periods: Iterable[months_pb.Period],
         reason: str,
         reference: str = "",
-        part_minor_units: int = 0,
+        part_minor_units: int | None = None,
         *,
         release: bool = False,
         net: bool = False,

@@ -126,9 +126,32 @@ READERS = {
     ),
 }
 OTHER_READERS = "Other commands"
+# The metavar of options that take free text, which may be empty. Do not use it for IDs or filters.
+FREE_TEXT = "TEXT"
 HEADER = """Usage: gig COMMAND [--help], or gig --version
 Dispatch for on-demand work. Start with `gig demo`, `gig init` or `gig replay`.
 """
+
+
+class StrictCommand(TyperCommand):
+    """A command that rejects empty values, so that an unset shell variable cannot mean "everybody" or "now"."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        given, _, _ = self.make_parser(ctx).parse_args([*args])
+        for parameter in self.params:
+            value = given.get(parameter.name or "")
+            texts = value if isinstance(value, list | tuple) else [value]
+            if parameter.metavar != FREE_TEXT and any(isinstance(text, str) and not text.strip() for text in texts):
+                raise typer.BadParameter("is empty: give a value, or leave it out", ctx, param_hint=parameter.opts[:1])
+        return super().parse_args(ctx, args)
+
+
+def _make_strict(group: typer.Typer) -> None:
+    for command in group.registered_commands:
+        command.cls = StrictCommand
+    for subgroup in group.registered_groups:
+        if subgroup.typer_instance is not None:
+            _make_strict(subgroup.typer_instance)
 
 
 class LazyCommand(TyperCommand):
@@ -149,6 +172,7 @@ class LazyCommand(TyperCommand):
         else:
             parent.command(name=self._entry.name)(target)
 
+        _make_strict(parent)
         group: Any = typer.main.get_command(parent)
         return group.commands[self._entry.name]
 

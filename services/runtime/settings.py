@@ -466,6 +466,11 @@ class Settings(BaseSettings):
         "desk without personal data). Defaults to all four if the server is only reachable locally, and to health "
         "otherwise.",
     )
+    strict_apps: bool = Field(
+        False,
+        description="Reject unknown JSON fields from client and courier apps, instead of logging and ignoring them. "
+        "Staff requests, imports and erasure are always strict. `gig init` turns this on.",
+    )
     web_origins: Origins = Field(
         (),
         description="Origins allowed to call the HTTP API from a browser (CORS), such as https://app.example.com. Use "

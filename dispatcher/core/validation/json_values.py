@@ -23,6 +23,8 @@ from dispatcher.core.validation.structure import Violation
 
 SURROGATE = re.compile("[\ud800-\udfff]")
 INTEGER = re.compile(r"-?[0-9]{1,20}")
+# How similar a field's name must be to an unknown name to be suggested, from 0 to 1.
+MIN_SIMILARITY = 0.7
 # Minimum and maximum value for each integer field type.
 RANGES = {
     FieldDescriptor.CPPTYPE_INT32: (-(2**31), 2**31 - 1),
@@ -43,25 +45,34 @@ def index_json_fields(descriptor: Descriptor) -> dict[str, FieldDescriptor]:
     return {name: field for field in descriptor.fields for name in (field.json_name, field.name)}
 
 
-def drop_unknown_fields(value: Any, descriptor: Descriptor | None, strict: Descriptor) -> Any:
+def drop_unknown_fields(
+    value: Any, descriptor: Descriptor | None, on_unknown: Callable[[str], object], prefix: str = ""
+) -> Any:
     """Return the JSON for a message, or a list of messages, with unknown fields removed.
 
     Args:
         value: The parsed JSON.
         descriptor: The message type, or None if the value is not a message.
-        strict: A message type whose unknown fields are kept so that they can be reported.
+        on_unknown: Called with the path of each removed field, without list indexes.
+        prefix: The path of the value, followed by a dot.
     """
-    if descriptor is None or descriptor is strict:
+    if descriptor is None:
         return value
 
-    clean = partial(drop_unknown_fields, strict=strict)
+    clean = partial(drop_unknown_fields, on_unknown=on_unknown, prefix=prefix)
     if isinstance(value, list):
         return [clean(element, descriptor) if isinstance(element, dict) else element for element in value]
     if not isinstance(value, dict):
         return value
 
     fields = index_json_fields(descriptor)
-    return {name: clean(child, fields[name].message_type) for name, child in value.items() if name in fields}
+    known = {}
+    for name, child in value.items():
+        if name in fields:
+            known[name] = clean(child, fields[name].message_type, prefix=f"{prefix}{name}.")
+        else:
+            on_unknown(prefix + shorten_for_error(name))
+    return known
 
 
 def find_json_violations(content: dict[str, Any], descriptor: Descriptor, prefix: str = "") -> Iterator[Violation]:
@@ -93,13 +104,28 @@ def _describe_unknown(name: str, descriptor: Descriptor) -> str:
     if name in declaration.reserved_name:
         return "no longer exists: delete it"
 
-    text = f"is not a field of {descriptor.name}"
-    amounts = [field for field in descriptor.fields_by_name if field.endswith("minor_units")]
-    is_amount = amounts and "amount" in name.lower()
-    matches = amounts if is_amount else get_close_matches(name, descriptor.fields_by_name, n=1)
+    # A field may also belong one level further down, as pickup_after does in a request's spec.
+    own_names = [field.name for field in descriptor.fields]
+    paths = {path.rpartition(".")[2]: path for path in (*_list_nested_paths(descriptor), *own_names)}
+    snake_case = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+
+    matches = [paths[match] for match in get_close_matches(snake_case, paths, n=1, cutoff=MIN_SIMILARITY)]
+    if "amount" in snake_case:
+        matches = [own_name for own_name in own_names if own_name.endswith("minor_units")] or matches
+
     if matches:
-        text += f"; did you mean {' or '.join(matches)}?"
-    return text
+        return f"is not a field of {descriptor.name}; did you mean {' or '.join(matches)}?"
+    return f"is not a field of {descriptor.name}, which has {', '.join(own_names) or 'no fields'}"
+
+
+def _list_nested_paths(descriptor: Descriptor) -> list[str]:
+    children = (field for field in descriptor.fields if field.message_type and not field.is_repeated)
+    return [
+        f"{field.name}.{inner.name}"
+        for field in children
+        if field.message_type.full_name not in AS_STRINGS
+        for inner in field.message_type.fields
+    ]
 
 
 def _check_field(value: Any, field: FieldDescriptor, path: str) -> Iterator[Violation]:

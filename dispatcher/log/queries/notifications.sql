@@ -50,7 +50,8 @@ SELECT $1, $2, $3, $4, $5, $6, $8, $9, CASE
 END
 FROM market WHERE market_id = $1
 ON CONFLICT (market_id, client_id, name) DO UPDATE
-SET url = $4, kinds = $5, skip_message_id = $7, set_by = $8, set_us = $9,
+SET url = $4, skip_message_id = $7, set_by = $8, set_us = $9,
+    kinds = CASE WHEN cardinality($5::text[]) > 0 OR $10 THEN $5 ELSE webhook.kinds END,
     paused = false, failure = '', failed_message_id = ''
 RETURNING *
 

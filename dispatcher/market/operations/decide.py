@@ -170,9 +170,8 @@ def _check_correction(state: MarketState, adjustment: PayAdjustment, courier_id:
 @decides(transparency_pb.INTERVENTION_KIND_REFUND)
 def refund(state: MarketState, request: InterveneRequest, context: Context) -> str:
     """Refund all or part of what a client paid for a finished job. The courier's pay does not change."""
-    for name in ("adjustment", "completion", "correction"):  # ignoring an amount there would refund everything
-        if request.HasField(name):
-            raise InvalidField(name, "does not apply to a refund: set refund_minor_units")
+    if request.refund_all == request.HasField("refund_minor_units"):
+        raise InvalidField("refund_minor_units", "set either this field or refund_all")
 
     job = get_job_or_past(state, context.item_id, context.past)
     if job.state not in lifecycle.TERMINAL:

@@ -7,6 +7,7 @@ from typing import Literal
 from dispatcher.core.errors import InvalidField, WrongState, ZonesInvalid
 from dispatcher.core.formatting import format_long_duration
 from dispatcher.core.messages import copy_message
+from dispatcher.core.roles import Role
 from dispatcher.core.time_zones import read_zone_rules
 from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
 from dispatcher.market.job_model.parameters import CAP_ENDS_WITHIN_US, CAP_STARTS_WITHIN_US
@@ -19,6 +20,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.roads import check_roads
 from dispatcher.policy.defaults import fill_in
+from dispatcher.policy.document import diff_policies
 from dispatcher.policy.merging import find_undone_changes
 from geo.zones.documents import BYTE_ORDER_MARK, ZoneError
 from geo.zones.geojson import zones_from_geojson
@@ -44,8 +46,12 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
         _check_caps(state, request.policy, now_us)
         check_policy_zones(request.policy, state.zones)
     check_roads(request.policy, state.roads)
+
+    latest = state.policy if state.policy_history.announced is None else state.policy_history.announced.policy
     if request.HasField("based_on"):
-        _check_nothing_undone(state, request)
+        _check_nothing_undone(request, latest)
+    elif context.role == Role.OPERATOR:
+        _check_nothing_removed(request.policy, latest)
 
     # Version 0 means that the market has no policy yet. The first policy does not require notice.
     is_urgent = not state.policy.version or _differs_in_emergency_caps_alone(state.policy, request.policy)
@@ -78,14 +84,22 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
     return str(state.policy.version + 1)
 
 
-def _check_nothing_undone(state: MarketState, request: SetPolicyRequest) -> None:
+def _check_nothing_undone(request: SetPolicyRequest, latest: policy_pb.Policy) -> None:
     """Raise WrongState if a policy would undo a change that its author has not seen."""
-    latest = state.policy if state.policy_history.announced is None else state.policy_history.announced.policy
     if rows := find_undone_changes(request.based_on, request.policy, latest):
         changes = ", ".join(f"{parameter} to {value or 'nothing'}" for parameter, value, _, _ in rows)
         raise WrongState(
             "POLICY_CHANGED", f"someone else has since changed {changes}: reload the policy and edit it again"
         )
+
+
+def _check_nothing_removed(new_policy: policy_pb.Policy, latest: policy_pb.Policy) -> None:
+    """Raise InvalidField if a policy omits a parameter that is set."""
+    complete = copy_message(new_policy)
+    fill_in(complete)
+    if paths := [path for path, _, value, _ in diff_policies(latest, complete) if not value]:
+        text = f"send the whole policy, or confirm by setting based_on to it. This would remove {', '.join(paths)}"
+        raise InvalidField("policy", text)
 
 
 def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> None:

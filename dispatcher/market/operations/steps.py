@@ -119,6 +119,9 @@ def prepare_completion(state: MarketState, request: InterveneRequest, context: C
     unassigned after losing contact, restore the job to them, just as their own report would.
     """
     completion = request.completion
+    if request.kind == transparency_pb.INTERVENTION_KIND_RECORD_STEP and not completion.step:
+        raise InvalidField("completion.step", "is required: to complete the whole job, use COMPLETE_JOB")
+
     job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
     if late_work := _add_late_step(state, job, request, context):
         prepare_late_work(state, job, late_work, request, context)

@@ -131,7 +131,8 @@ def correct_shift(state: MarketState, request: commands.CorrectShift, context: C
     if not wage:
         raise WrongState("PAID_BY_THE_JOB", "the courier is paid by the job: set an hourly wage first")
 
-    shift = price_shift(state, courier_id, call.start_time.seconds, call.end_time.seconds, call.breaks.seconds, wage)
+    breaks = earlier_shift.breaks if earlier_shift and not call.HasField("breaks") else call.breaks
+    shift = price_shift(state, courier_id, call.start_time.seconds, call.end_time.seconds, breaks.seconds, wage)
     _check_times(state, shift, request)
 
     earlier_gross = earlier_shift.gross_minor_units if earlier_shift else 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from dispatcher.core.errors import InvalidField, NotFound
+from dispatcher.core.messages import copy_message
 from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.market.reviews.contests import open_by_operator
 from dispatcher.market.shared.interventions import record_intervention
@@ -18,10 +19,12 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.operations_service_pb2 import AdmitCourierRequest, SuspendAdmissionRequest
 from gig.v1.oversight_service_pb2 import OpenReviewRequest
 
+MAX_DOCUMENTS = 20
+
 
 @decides(AdmitCourierRequest)
 def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Context) -> str:
-    """Approve a courier for work, replacing any previously recorded documents."""
+    """Approve a courier for work. Omitted documents are kept unless ``clear_documents`` is set."""
     counts = Counter(document.kind for document in request.documents)
     for kind, count in counts.items():
         if count > 1:
@@ -29,7 +32,7 @@ def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Con
 
     now = timestamp(context.now_us)
     admission = courier_pb.Admission(
-        courier_id=request.courier_id, documents=request.documents, admit_time=now, notice_time=now
+        courier_id=request.courier_id, documents=_merge_documents(state, request), admit_time=now, notice_time=now
     )
     problems = " ".join(iter_admission_problems(state.policy, admission, context.now_us))
     if not problems:
@@ -42,6 +45,20 @@ def admit_courier(state: MarketState, request: AdmitCourierRequest, context: Con
     )
     context.add(courier_admitted=events_pb.CourierAdmitted(admission=admission))
     return request.courier_id
+
+
+def _merge_documents(state: MarketState, request: AdmitCourierRequest) -> list[courier_pb.CourierDocument]:
+    earlier = None if request.clear_documents else state.people.admissions.get(request.courier_id)
+    documents = {document.kind: copy_message(document) for document in (earlier.documents if earlier else ())}
+    for document in request.documents:
+        merged = documents.setdefault(document.kind, courier_pb.CourierDocument())
+        if document.HasField("expire_time"):
+            merged.ClearField("expire_time")  # merging would keep the earlier nanoseconds
+        merged.MergeFrom(document)
+
+    if len(documents) > MAX_DOCUMENTS:
+        raise InvalidField("documents", f"would exceed {MAX_DOCUMENTS} with those on record: set clear_documents")
+    return list(documents.values())
 
 
 @decides(SuspendAdmissionRequest)

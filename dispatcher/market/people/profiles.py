@@ -48,8 +48,8 @@ def set_profile(state: MarketState, request: SetProfileRequest, context: Context
 
     if request.clear_hourly_wage:
         profile.ClearField("hourly_wage")
-    if request.roles or request.clear_roles:
-        profile.roles[:] = sorted(request.roles)
+    kept_roles = () if request.clear_roles else profile.roles
+    profile.roles[:] = sorted({*kept_roles, *request.roles})
     for name in ("employment_status", "goods", "hourly_wage", "shares_phone"):
         if request.HasField(name):
             setattr(profile, name, getattr(request, name))

@@ -19,6 +19,8 @@ from gig.v1.policy_pb2 import Policy
 def set_client_tariff(state: MarketState, request: SetClientTariffRequest, context: Context) -> str:
     """Record a new version of a client's tariff, unless the fares are unchanged."""
     client_id = request.client_id
+    if not (request.fares or request.clear_fares):
+        raise InvalidField("fares", "must contain at least one tariff, unless clear_fares is true")
     for index, fare in enumerate(request.fares):
         if fare.kind not in state.job_rules.rates:
             kind = format_choice(types_pb.JobKind, fare.kind)
@@ -30,10 +32,11 @@ def set_client_tariff(state: MarketState, request: SetClientTariffRequest, conte
     check_tariff_zones(request.fares, state.zones, "fares")
 
     current_tariff = state.people.client_tariff(client_id)
-    if current_tariff.fares != request.fares:
-        tariff = transparency_pb.ClientTariff(
-            client_id=client_id, version=current_tariff.version + 1, fares=request.fares
-        )
+    kinds = {fare.kind for fare in request.fares}
+    kept_fares = [fare for fare in current_tariff.fares if not request.clear_fares and fare.kind not in kinds]
+    fares = [*kept_fares, *request.fares]
+    if list(current_tariff.fares) != fares:
+        tariff = transparency_pb.ClientTariff(client_id=client_id, version=current_tariff.version + 1, fares=fares)
         record_intervention(
             context,
             transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF,

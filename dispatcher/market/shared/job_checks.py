@@ -181,6 +181,9 @@ def check_job(
         InvalidField: The order is invalid. The error refers to a field in ``spec``.
         WrongState: Intake is paused, or the client's account is restricted.
     """
+    if not state.policy.travel.HasField("planar"):
+        _check_positions(job, before)
+
     if state.zones.zones:
         earlier_uses = set()
         if before is not None:
@@ -231,6 +234,16 @@ def rename_error_field(field: str) -> Iterator[None]:
         yield
     except InvalidField as error:
         raise InvalidField(field, error.description, error.reason) from error
+
+
+def _check_positions(job: job_pb.Job, before: job_pb.Job | None) -> None:
+    """Raise InvalidField if a new stop is at 0,0, which is what a position without its two fields decodes to."""
+    for rank, stop in enumerate_route(job):
+        position = stop.place.position
+        if position.latitude or position.longitude:
+            continue
+        if before is None or all(earlier.place.position != position for earlier in before.stops):
+            raise InvalidField(get_spec_path(rank, "place.position"), "is empty (0,0): set latitude and longitude")
 
 
 def _iter_stop_uses(job: job_pb.Job) -> Iterator[tuple[int, str, types_pb.Position]]:

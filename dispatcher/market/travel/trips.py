@@ -188,11 +188,6 @@ def check_length(state: MarketState, job: job_pb.Job, trip: Trip) -> None:
     if seconds <= max_s:
         return
 
-    for visit in trip.visits:
-        if visit.point == (0, 0) and not state.policy.travel.HasField("planar"):  # (0, 0) is valid on a plane
-            text = "is empty: set its latitude and longitude"
-            raise InvalidField(get_spec_path(visit.rank, "place.position"), text, "TRIP_TOO_LONG")
-
     limit = f"This market serves trips of at most {format_exact_duration(max_s)} (jobs.longest_trip in its policy)"
     longest_visit = max(trip.visits, key=lambda visit: visit.service_us or 0)
     if longest_visit.service_us and sum(leg.seconds for leg in get_priced_legs(job)) <= max_s:

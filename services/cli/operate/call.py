@@ -12,13 +12,13 @@ from typing import Annotated
 import typer
 from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto
-from google.protobuf.json_format import ParseDict, ParseError
 from google.protobuf.message import Message
 
-from dispatcher.core.messages import load_comments, require_unique_keys
+from dispatcher.core.messages import load_comments
 from dispatcher.core.roles import Role
-from dispatcher.core.validation.json_values import AS_STRINGS, find_json_violations
+from dispatcher.core.validation.json_values import AS_STRINGS
 from dispatcher.core.validation.rules import describe_field_rules
+from services.calls.json_requests import NotJson, parse
 from services.calls.methods import METHOD_TABLE, Method
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
@@ -93,23 +93,15 @@ def _find_method(name: str) -> Method:
 
 def _parse_request(method: Method, text: str) -> Message:
     """Parse a JSON request. Exit if it is malformed, or if a field is unknown or has the wrong type."""
+    request = method.request_class()
     try:
-        content = json.loads(text, object_pairs_hook=require_unique_keys)
-    except json.JSONDecodeError as error:
+        violations = [": ".join(violation) for violation in parse(text, request)]
+    except NotJson as error:
         fail(f"the request is not valid JSON ({error}): wrap it in single quotes and double-quote its keys", USAGE)
-    except (ValueError, RecursionError) as error:
-        fail(f"the request is not valid JSON: {error}", USAGE)
-    if not isinstance(content, dict):
-        fail('the request must be a JSON object, such as {"page_size": 10}', USAGE)
 
-    violations = [": ".join(violation) for violation in find_json_violations(content, method.descriptor.input_type)]
     if violations:
         fail("\n".join([*violations, f"To see the fields, run: gig call {method.path} --describe"]), USAGE)
-
-    try:
-        return ParseDict(content, method.request_class())
-    except ParseError as error:
-        fail(str(error), USAGE)
+    return request
 
 
 # --- Descriptions

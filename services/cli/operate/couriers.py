@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import date, timedelta
 from itertools import islice
 from time import strptime
@@ -129,8 +130,14 @@ Documents = Annotated[
 
 @courier_app.command()
 @with_server
-def admit(server: RunningServer, courier: CourierId, reason: options.Reason, document: Documents = None) -> None:
-    """Approve a courier for work. The documents you specify replace those on record."""
+def admit(
+    server: RunningServer,
+    courier: CourierId,
+    reason: options.Reason,
+    document: Documents = None,
+    replace: Annotated[bool, typer.Option("--replace", help="Remove the documents on record first.")] = False,
+) -> None:
+    """Approve a courier for work, and add or renew their documents."""
     documents = [_parse_document(text) for text in document or ()]
     with server.client(changes=True) as client:
         time_zone = client.time_zone()
@@ -139,7 +146,11 @@ def admit(server: RunningServer, courier: CourierId, reason: options.Reason, doc
                 set_time(record.expire_time, day_start_us(first_invalid_day, time_zone) - SECOND)
 
         records = [record for record, _ in documents]
-        client.call(operations_pb.AdmitCourierRequest(reason=reason, courier_id=courier, documents=records))
+        client.call(
+            operations_pb.AdmitCourierRequest(
+                reason=reason, courier_id=courier, documents=records, clear_documents=replace
+            )
+        )
 
     typer.echo(f"{courier}: admitted")
 
@@ -148,6 +159,11 @@ def _parse_document(text: str) -> tuple[courier_pb.CourierDocument, date | None]
     """Parse a --document value. Return the document, with no expiry set, and its first invalid day, if any."""
     kind, _, rest = text.partition(":")
     reference, _, last_day = rest.partition(":")
+    if not last_day and re.fullmatch(r"\d{4}-\d\d-\d\d", reference):
+        fail(f"--document: the date comes after the reference, as in {kind}:REFERENCE:{reference}", USAGE)
+    if text.endswith(":"):
+        fail(f"--document: {text!r} ends with an empty part: fill it in, or remove the colon", USAGE)
+
     try:
         day = date(*strptime(last_day, "%Y-%m-%d")[:3]) if last_day else None
     except ValueError:

@@ -19,8 +19,8 @@ from services.cli.failures import USAGE, fail
 from services.cli.operate import finding
 
 PersonId = Annotated[str, typer.Argument(metavar="ID", help="ID of the person to invite.", show_default=False)]
-Name = Annotated[str | None, typer.Option(help="The name that other people see.", show_default=False)]
-Phone = Annotated[str | None, typer.Option(help="The person's phone number.", show_default=False)]
+Name = Annotated[str | None, typer.Option(help="The name that other people see.", metavar="TEXT", show_default=False)]
+Phone = Annotated[str | None, typer.Option(help="The person's phone number.", metavar="TEXT", show_default=False)]
 
 
 @with_server
@@ -44,7 +44,6 @@ def invite(
         response = client.invite(person_id, roles.split(","), timedelta(days=days))
         profile_roles = set(response.invitation.roles) & {Role.CLIENT, Role.COURIER}
         if profile_roles or name or phone:
-            profile_roles.update(client.profile(person_id).roles)
             request = SetProfileRequest(
                 person_id=person_id, display_name=name, phone=phone, roles=sorted(profile_roles)
             )

@@ -216,7 +216,9 @@ def cancel(
     """Cancel jobs in any state. After pickup, the courier is paid in full and the client pays for completed stops."""
     at_fault = finding.parse_enum_option(job_pb.Fault, "--fault", fault)
     states = [finding.parse_enum_option(job_pb.JobState, "--state", name) for name in state or ()]
-    selection = operations_pb.JobSelection(states=states, courier_id=of_courier, zone=zone, text=text)
+    selection = operations_pb.JobSelection(
+        states=states, courier_id=of_courier or None, zone=zone or None, text=text or None
+    )
     if bool(job_ids) == bool(selection.ListFields()):
         fail("either specify jobs by ID, or select them with --state, --of-courier, --zone or --text", USAGE)
 

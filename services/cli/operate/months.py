@@ -47,7 +47,7 @@ def _parse_amount(amount: str, currency: str) -> int:
         units = Decimal(amount) * money.get_minor_units_per_unit(currency)
         if abs(units) > MAX_AMOUNT:
             fail(f"--amount: must be at most {money.format_money(MAX_AMOUNT, currency)}", USAGE)
-        if not units:  # the API would treat 0 as the full amount
+        if not units:
             fail("--amount: must not be 0", USAGE)
         if units == int(units):
             return int(units)
@@ -129,7 +129,8 @@ def export(
 def settle(
     server: RunningServer,
     month: Month = "",
-    person: Person = "",
+    person: Annotated[str, typer.Option(help="Client or courier ID.", show_default=False)] = "",
+    everybody: Annotated[bool, typer.Option("--all", help="Settle everybody's balances.")] = False,
     account: Annotated[
         Literal["client", "courier", "reviewer", "courier_cash", "client_cash"] | None,
         typer.Option(
@@ -143,7 +144,8 @@ def settle(
         typer.Option(help="Partial amount, such as 12.50. Requires --person.", show_default="the full balance"),
     ] = None,
     reference: Annotated[
-        str, typer.Option(help="Payment or invoice number. Do not include names.", show_default="the month")
+        str,
+        typer.Option(help="Payment or invoice number. Do not include names.", metavar="TEXT", show_default="the month"),
     ] = "",
     write_off: Annotated[bool, typer.Option("--write-off", help="Write off the amounts as unpaid.")] = False,
     net: Annotated[bool, typer.Option("--net", help="Only offset cash against pay or fares.")] = False,
@@ -154,6 +156,9 @@ def settle(
 
     Amounts recorded later are carried over to the next period.
     """
+    if bool(person) == everybody:
+        fail("specify either --person or --all", USAGE)
+
     with server.client() as client:
         response = client.month(month, person)
         zone = client.time_zone()
@@ -167,9 +172,9 @@ def settle(
         typer.echo(f"Nothing {'can be netted' if net else 'is open'} in {response.month}.")
         return
 
-    partial_amount = 0 if amount is None else _parse_amount(amount, response.currency_code)
-    is_valid_amount = person and len(periods) == 1 and 0 < partial_amount <= abs(periods[0].amounts.open)
-    if partial_amount and not is_valid_amount:
+    partial_amount = None if amount is None else _parse_amount(amount, response.currency_code)
+    max_amount = abs(periods[0].amounts.open) if person and len(periods) == 1 else 0
+    if partial_amount is not None and not 0 < partial_amount <= max_amount:
         fail("--amount: needs --person (and --account if several are open) and cannot exceed the balance", USAGE)
 
     for open_account in dict.fromkeys(period.account for period in periods):

@@ -61,10 +61,12 @@ def place(
     deliver_after: Annotated[str, _option("Earliest drop-off.", "TIME")] = "",
     deliver_before: Annotated[str, _option("Latest drop-off.", "TIME")] = "",
     parcels: Annotated[str, _option("Number of parcels.", "NUMBER", "1")] = "",
-    weight: Annotated[str, _option("Total weight, such as 2.5kg.")] = "",
+    weight: Annotated[str, _option("Total weight, such as 2.5kg.", "WEIGHT")] = "",
     cash: Annotated[str, _option("Cash to collect at the drop-off, such as 12.50.", "AMOUNT")] = "",
-    proof: Annotated[str, _option("Proof of delivery: code, photo or signature.")] = "",
-    goods: Annotated[str, _option("meal, express (ready and urgent) or parcel (in a tour).", default="as usual")] = "",
+    proof: Annotated[str, _option("Proof of delivery: code, photo or signature.", "KIND")] = "",
+    goods: Annotated[
+        str, _option("meal, express (ready and urgent) or parcel (in a tour).", "KIND", default="as usual")
+    ] = "",
     kind: Kind = "",
     preview: Annotated[bool, typer.Option("--preview", help="Show the price without placing the job.")] = False,
     as_json: options.Json = False,

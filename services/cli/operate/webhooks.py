@@ -30,12 +30,18 @@ def set_webhook(
     url: Annotated[str, typer.Argument(help="Endpoint URL (https://…).", metavar="URL")],
     name: Name = "",
     client: Client = "",
-    kind: Annotated[str, typer.Option(help="Event types, separated by commas.", show_default="all")] = "",
+    kind: Annotated[
+        str, typer.Option(help="Event types, separated by commas, or `all`.", show_default="unchanged, or all if new")
+    ] = "",
     skip: Annotated[str, typer.Option(help="ID of a failed message to skip.", show_default=False)] = "",
 ) -> None:
     """Create, update or resume a webhook, and print its signing secret."""
-    kinds = kind.replace(",", " ").split()
-    request = webhook_pb.SetWebhookRequest(client_id=client, name=name, url=url, kinds=kinds, skip_message_id=skip)
+    request = webhook_pb.SetWebhookRequest(client_id=client, name=name, url=url, skip_message_id=skip)
+    if kind == "all":
+        request.clear_kinds = True
+    else:
+        request.kinds.extend(kind.replace(",", " ").split())
+
     with server.client() as operator:
         print(operator.call(request).secret)
 

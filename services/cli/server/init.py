@@ -93,8 +93,8 @@ def _to_flag(name: str) -> str:
     return f"--{name.replace('_', '-')}"
 
 
-def _build_option(name: str, show_default: str | bool = False) -> Any:
-    return typer.Option(_to_flag(name), help=f"{QUESTIONS[name]}.", show_default=show_default)
+def _build_option(name: str, show_default: str | bool = False, metavar: str | None = None) -> Any:
+    return typer.Option(_to_flag(name), help=f"{QUESTIONS[name]}.", metavar=metavar, show_default=show_default)
 
 
 def init(
@@ -106,8 +106,8 @@ def init(
     tax: Annotated[str | None, _build_option("tax")] = None,
     kind: Annotated[str | None, _build_option("kind")] = None,
     goods: Annotated[str | None, _build_option("goods", "express")] = None,
-    firm: Annotated[str | None, _build_option("firm", "the city")] = None,
-    office_phone: Annotated[str | None, _build_option("office_phone")] = None,
+    firm: Annotated[str | None, _build_option("firm", "the city", "TEXT")] = None,
+    office_phone: Annotated[str | None, _build_option("office_phone", metavar="TEXT")] = None,
     vehicles: Annotated[str | None, _build_option("vehicles")] = None,
     price: Annotated[str | None, _build_option("price")] = None,
     price_per_km: Annotated[str | None, _build_option("price_per_km", "0")] = None,

@@ -83,6 +83,9 @@ policy = "{policy}"
 # Until an operator has signed in, `gig serve` prints a link for this id.
 first_operator = "operator"
 
+# Reject requests from apps that have misspelt or misplaced JSON fields.
+strict_apps = true
+
 {map}
 
 # A job needs attention when it has waited this long for a courier.

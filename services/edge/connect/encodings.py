@@ -2,88 +2,19 @@
 
 from __future__ import annotations
 
-import json
-import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from itertools import islice
-from typing import Any, NoReturn
 
 import grpc
 from aiohttp import web
-from google.protobuf.json_format import MessageToJson, ParseDict, ParseError
+from google.protobuf.json_format import MessageToJson
 from google.protobuf.message import Message
 
-from dispatcher.core.messages import get_descriptor, require_unique_keys
-from dispatcher.core.validation import Violation
-from dispatcher.core.validation.json_values import drop_unknown_fields, find_json_violations
-from gig.v1.policy_pb2 import Policy
 from services.calls import errors
 from services.calls.caller import MARKET, ROLE
+from services.calls.json_requests import NotJson, OnUnknown, parse
 from services.edge.admit import ACCEPT_LANGUAGE, TRACEPARENT, InvalidRequest, Origin, Reader, read_binary
 from services.edge.http.requests import HttpRefusal, get_requested_market
-
-# --- JSON requests
-
-# Integers with up to this many digits are parsed exactly. Longer ones are out of range for every field.
-MAX_INTEGER_DIGITS = 1000
-# Parsing stops after this many violations, because suggesting a name for each unknown field is slow.
-MAX_VIOLATIONS = 100
-
-
-class NotJson(ValueError):
-    """The input is not a valid JSON object. The message gives the location of the error."""
-
-
-def parse(text: str, into: Message) -> list[Violation]:
-    """Parse JSON into a message, and return any violations.
-
-    If any field has the wrong type, the message is left unchanged. Unknown fields are ignored, except in a policy and
-    in an operator's action, where ignoring a misnamed ``preview``, filter or amount would make the request do more than
-    the operator intended. Raises NotJson.
-    """
-    descriptor = get_descriptor(into)
-    content = _load(text)
-    names_operator = content.get("operatorId") or content.get("operator_id")
-    if not (names_operator and "operator_id" in descriptor.fields_by_name):
-        content = drop_unknown_fields(content, descriptor, strict=get_descriptor(Policy))
-
-    violations = list(islice(find_json_violations(content, descriptor), MAX_VIOLATIONS))
-    if violations:
-        return violations
-
-    try:
-        ParseDict(content, into)
-    except ParseError as error:
-        raise NotJson(str(error)) from error
-    return []
-
-
-def _load(text: str) -> dict[str, Any]:
-    try:
-        content = json.loads(
-            text, object_pairs_hook=require_unique_keys, parse_constant=_refuse_constant, parse_int=_parse_integer
-        )
-    except RecursionError:
-        raise NotJson("objects and lists are nested too deeply") from None
-    except ValueError as error:
-        raise NotJson(str(error)) from error
-
-    if not isinstance(content, dict):
-        raise NotJson("it must be an object")
-    return content
-
-
-def _parse_integer(digits: str) -> int | float:
-    """Parse an integer, or return infinity if it has too many digits, because Python rejects very long integers."""
-    if len(digits) > MAX_INTEGER_DIGITS:
-        return -math.inf if digits[0] == "-" else math.inf
-    return int(digits)
-
-
-def _refuse_constant(name: str) -> NoReturn:
-    raise ValueError(f"{name} is not a number")
-
 
 # --- Encodings
 
@@ -104,11 +35,11 @@ class Encoding:
     write: Callable[[type[Message], bytes], bytes]
 
 
-def _read_json(message_class: type[Message], data: bytes) -> Message:
-    """Decode a JSON request. Raises InvalidRequest, listing every field that has the wrong type."""
+def _read_json(message_class: type[Message], data: bytes, on_unknown: OnUnknown) -> Message:
+    """Decode a JSON request. Raises InvalidRequest, listing the fields that are unknown or have the wrong type."""
     message = message_class()
     try:
-        violations = parse(data.decode("utf-8-sig"), message)
+        violations = parse(data.decode("utf-8-sig"), message, on_unknown)
     except (NotJson, UnicodeDecodeError) as error:
         reason = str(error).encode("ascii", "backslashreplace").decode("ascii")[:MAX_REASON_LENGTH]
         text = f"the body is not JSON for {message.DESCRIPTOR.full_name}: {reason}"

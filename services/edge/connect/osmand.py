@@ -81,7 +81,9 @@ class Trackers:
         await self._contract.respond(caller, parse_origin(request), body, None, partial(read, dict(request.query)))
 
 
-def read(query: dict[str, str], _kind: type[Message], body: bytes) -> courier_pb.ReportLocationsRequest:
+def read(
+    query: dict[str, str], _kind: type[Message], body: bytes, _on_unknown: object = None
+) -> courier_pb.ReportLocationsRequest:
     """Parse a fix and its accuracy from a query string, form or JSON, ignoring other values. Raises InvalidField."""
     try:
         if body.lstrip().startswith(b"{"):

@@ -30,7 +30,8 @@ def choose_public_market(router: Router, market_id: str) -> str:
 async def track(router: Router, request: web.Request) -> web.Response:
     """Serve POST /track/job. The market verifies the link's secret."""
     encoding = choose_encoding(request, UNARY)
-    message: Any = encoding.read(tracking_pb.TrackingRequest, await read_body(request, MAX_BODY_BYTES))
+    body = await read_body(request, MAX_BODY_BYTES)
+    message: Any = encoding.read(tracking_pb.TrackingRequest, body, lambda _unknown_field: None)
     if (status := validate_to_status(message)) is not None:
         raise InvalidRequest(status)
 

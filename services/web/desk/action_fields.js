@@ -59,7 +59,7 @@ export function refund() {
   const amount = el("input", AMOUNT);
   return {
     controls: [field(amountLabel(), amount, gettext("Empty: everything that the client has paid."))],
-    values: () => (amount.value.trim() ? { refundMinorUnits: minorUnitsOf(amount.value) } : {}),
+    values: () => (amount.value.trim() ? { refundMinorUnits: minorUnitsOf(amount.value) } : { refundAll: true }),
   };
 }
 
@@ -530,6 +530,6 @@ export function documents({ admission }) {
         rows.lastElementChild.querySelector("input").focus();
       }),
     ],
-    values: () => ({ documents: [...rows.children].map(read) }),
+    values: () => ({ documents: [...rows.children].map(read), clearDocuments: true }),
   };
 }

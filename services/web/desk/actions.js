@@ -240,6 +240,7 @@ const SERIES_ACTIONS = {
   UNPIN_SERIES: {
     name: gettext("End the reservation"),
     method: "PinSeries",
+    fields: () => ({ controls: [], values: () => ({ unpin: true }) }),
     possible: ({ series }) => series.pin,
     reasons: [COURIER_ASKED, NO_CONTACT],
   },

@@ -179,7 +179,7 @@ export function personButtons(profile, role, done) {
       await ask("PeopleService/SetProfile", {
         requestId: requestId(),
         personId,
-        roles: [...new Set([...(profile.roles ?? []), role])],
+        roles: [role],
         employmentStatus: /** @type {api.EmploymentStatus} */ (status.value),
         goods: /** @type {api.Goods} */ (goods.value),
         ...values(),
@@ -204,7 +204,12 @@ export function personButtons(profile, role, done) {
       ),
       titles[2],
       async (dialog) => {
-        await ask("AccessService/SignOut", { requestId: requestId(), operatorId: viewerId(), personId });
+        await ask("AccessService/SignOut", {
+          requestId: requestId(),
+          operatorId: viewerId(),
+          personId,
+          allDevices: true,
+        });
         dialog.close();
         toast(gettext("{action}: done.", { action: titles[2] }));
       },

@@ -139,7 +139,7 @@ function paymentForm(month, period, close, reload) {
   const send = (release) =>
     attempting(error, async () => {
       if (!form.reportValidity()) return;
-      const partMinorUnits = minorUnitsOf(amount.value);
+      const partMinorUnits = amount.value ? minorUnitsOf(amount.value) : undefined;
       if (amount.value && !(BigInt(partMinorUnits) > 0n && BigInt(partMinorUnits) <= whole))
         throw new Error(gettext("Enter an amount above 0 and up to {amount}.", { amount: amountText(whole) }));
       try {

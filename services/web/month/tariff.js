@@ -95,6 +95,7 @@ export async function openTariff(clientId) {
       reason: reason.value,
       clientId,
       fares: editors.filter(({ element }) => !element.disabled).map(({ read }) => read()),
+      clearFares: true,
     });
     return gettext("The tariff is saved.");
   });

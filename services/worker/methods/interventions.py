@@ -159,7 +159,6 @@ async def _check_runs(
 
 def select_items(market: Market, request: operations_pb.InterveneRequest) -> list[str]:
     """Return the target job or courier IDs. Raise InvalidField unless exactly one field specifies the targets."""
-    about_couriers = request.kind in _ABOUT_COURIERS
     is_set = {
         "job_ids": bool(request.job_ids),
         "selection": request.HasField("selection"),
@@ -169,19 +168,17 @@ def select_items(market: Market, request: operations_pb.InterveneRequest) -> lis
         raise InvalidField("job_ids", "set exactly one of job_ids, selection and courier_ids")
 
     if request.as_tour:
-        if request.kind != transparency_pb.INTERVENTION_KIND_ASSIGN_JOB or not request.job_ids:
-            raise InvalidField("as_tour", "only applies to INTERVENTION_KIND_ASSIGN_JOB with job_ids")
+        if not request.job_ids:
+            raise InvalidField("as_tour", "only applies to job_ids")
         return request.job_ids[:1]  # a single command handles the whole tour
 
     if is_set["courier_ids"]:
-        if not about_couriers:
-            raise InvalidField("courier_ids", "is not supported for this kind: set job_ids or selection")
         return list(request.courier_ids)
 
     if is_set["selection"] and request.kind == REFUND:
         raise InvalidField("selection", "only matches unfinished jobs, which cannot be refunded: set job_ids")
     job_ids = list(request.job_ids) or select_jobs(market, request.selection)
-    if not about_couriers:
+    if request.kind not in _ABOUT_COURIERS:
         return job_ids
 
     jobs = (queries.jobs(market).get(job_id) for job_id in job_ids)

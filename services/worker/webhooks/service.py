@@ -69,6 +69,7 @@ class WebhookService:
             request.skip_message_id,
             call.caller.person_id,
             wall_us(),
+            request.clear_kinds,
         )
         return webhook_pb.SetWebhookResponse(secret=row["secret"])
 

@@ -28,7 +28,7 @@ DAY_S = 86_400.0
 # Fields that determine fares, pay and pay floors, up to the largest value of the contract.
 GREATEST = 10**9
 TARIFF = ("base", "per_km", "per_minute", "minimum", "waiting_per_minute")
-CENTRE = (0.0, 0.0)
+CENTRE = (0.0, 0.001)
 SPOTS = st.sampled_from([CENTRE, (0.01, 0.01), (1.0, 1.0), (8.0, 0.0), (0.0, 179.9)])
 TENFOLD = square(-1.0, -1.0, 2.0, name="tenfold", rule="surge_override")
 TENFOLD["properties"]["multiplier"] = 10

@@ -25,6 +25,7 @@ from gig.client import AsyncRiderClient, NotAllowed, NotAuthenticated
 from gig.v1.courier_service_pb2 import ReportLocationsRequest
 from services.calls.bus import MemoryBus
 from services.calls.caller import Caller, bearer
+from services.calls.methods import METHOD_TABLE
 from services.edge.auth.devices import Devices
 from services.edge.connect.osmand import read
 from services.edge.edge import Edge, load_edge_config
@@ -51,7 +52,9 @@ class Site:
     async def call(self, by: str, path: str, **fields: Any) -> Any:
         """Return the response, or the reason of the error. ``by``: a person or a key."""
         token = WALLET.issuer.token(ROLES[by], by, 600) if by in ROLES else by
-        fields = {"requestId": uuid4().hex, "personId": "(me)"} | fields
+        fields = {"requestId": uuid4().hex} | fields
+        if "person_id" in METHOD_TABLE[path].descriptor.input_type.fields_by_name:
+            fields.setdefault("personId", "(me)")
         async with self.http.post(f"/gig.v1.{path}", json=fields, headers=dict(bearer(token))) as response:
             content = await response.json()
         return content if response.ok else content["details"][0]["debug"]["reason"]
@@ -80,7 +83,7 @@ class Site:
 @asynccontextmanager
 async def serving(pool, postgres, folder, market_id: str = "") -> AsyncIterator[Site]:
     async with hand_market(pool, postgres, folder, policy.load("plain"), market_id) as market:
-        settings = Settings(data_dir=folder, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0")
+        settings = Settings(data_dir=folder, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0", strict_apps=True)
         bus = MemoryBus()
         await bus.serve(build_directory_entry(market.host), market.worker)
         edge = Edge(settings, load_edge_config(settings), bus, Registry())
@@ -103,7 +106,7 @@ async def test_a_key_orders_until_its_owner_revokes_it(site: Site) -> None:
     revocation = {"requestId": "once", "deviceId": made["device"]["deviceId"]}
     assert await site.call("eve", SIGN_OUT, **revocation, personId="bakery") == "NOT_YOURS"
     assert "NOT_FOUND" in await site.call("eve", SIGN_OUT, **revocation)
-    assert "NOT_FOUND" in await site.call("bakery", SIGN_OUT, operatorId="olu")
+    assert "NOT_FOUND" in await site.call("bakery", SIGN_OUT, operatorId="olu", allDevices=True)
     async with AsyncRiderClient(f"127.0.0.1:{site.ports['grpc']}", "(me)", made["key"]) as program:
         assert (await program.place(spec())).client_id == "bakery"
         assert "seenTime" in (await site.call("bakery", LIST))["devices"][0]
@@ -154,7 +157,11 @@ async def test_a_shop_has_five_keys_and_a_courier_only_the_newest(site: Site) ->
 async def test_a_key_ends_with_the_sign_out_or_erasure_of_its_person(site: Site, erases: bool) -> None:
     key = (await site.call("bakery", CREATE))["key"]
     assert await site.works(key)
-    await (site.call("bakery", ERASE) if erases else site.call("olu", SIGN_OUT, operatorId="olu", personId="bakery"))
+    await (
+        site.call("bakery", ERASE)
+        if erases
+        else site.call("olu", SIGN_OUT, operatorId="olu", personId="bakery", allDevices=True)
+    )
     assert not await site.works(key)
     assert ("bakery" not in str(await site.market.log())) == erases
 
@@ -257,6 +264,6 @@ async def test_only_a_representative_makes_the_key_of_a_witness_and_it_has_no_ot
     made = await site.call("rita", CREATE, forWitness=True)
     assert (made["device"]["roles"], "expireTime" in made["device"]) == (["representative"], False)
     assert await site.works(made["key"])
-    assert await site.call("rita", SIGN_OUT, personId="bo") == "NOT_YOURS"
+    assert await site.call("rita", SIGN_OUT, personId="bo", allDevices=True) == "NOT_YOURS"
     await site.call("rita", SIGN_OUT, deviceId=made["device"]["deviceId"])
     assert not await site.works(made["key"])

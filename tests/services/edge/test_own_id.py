@@ -34,7 +34,7 @@ def find_defaults(admission: AdmissionControl, path: str, roles: list[Role], cho
     ordered = sort_by_precedence(roles)
     caller = Caller(ordered[0], "ann", roles=ordered)
     with suppress(InvalidRequest, NotAllowed):
-        admission.admit(method, caller, Origin(role=chosen), b"", None, lambda _class, _data: request)
+        admission.admit(method, caller, Origin(role=chosen), b"", None, lambda *_arguments: request)
     return {field.name: value for field, value in request.ListFields()}
 
 

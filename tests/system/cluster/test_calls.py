@@ -157,7 +157,7 @@ async def test_a_device_works_on_every_edge_until_a_sign_out_on_one_ends_all_its
         async with await open_stream(http, "/api/PageService/WatchPublicOverview", {}) as public:
             assert "overview" in await next_message(public)
 
-        await operator.call(SignOutRequest(person_id="ivy"))
+        await operator.call(SignOutRequest(person_id="ivy", all_devices=True))
         for stream in (watch, shift):
             with pytest.raises(grpc.aio.AioRpcError, match="signed out"):
                 await read_to_the_end(stream)

@@ -698,7 +698,7 @@ async def test_the_page_is_installable_and_says_what_keeps_it_from_working(shift
     await second.goto(page.url)
     await expect(page.get_by_text("You now work on another phone or in another window.")).to_be_visible()
     await page.close()
-    await shift.operator.call(SignOutRequest(person_id=shift.courier_id))
+    await shift.operator.call(SignOutRequest(person_id=shift.courier_id, all_devices=True))
     await expect(second.get_by_role("dialog")).to_contain_text("Your session on this device was ended")
     await expect(second.locator("#main")).to_be_hidden()
 

@@ -101,7 +101,6 @@ async function load(version) {
 
 /** Send the zones to the server, either to validate them or to publish them. */
 async function send(validateOnly) {
-  const geojson = draft.features.length ? JSON.stringify(draft.collection) : "";
   const {
     repairs = [],
     changes = [],
@@ -109,7 +108,7 @@ async function send(validateOnly) {
   } = await ask("OversightService/SetZones", {
     requestId: requestId(),
     operatorId: viewerId(),
-    geojson,
+    geojson: JSON.stringify(draft.collection),
     validateOnly,
     basedOn: validateOnly ? "0" : draft.version,
   });

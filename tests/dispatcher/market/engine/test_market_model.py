@@ -21,6 +21,7 @@ from dispatcher.market import PositionDelta, queries
 from dispatcher.market.job_model.lifecycle import TERMINAL
 from dispatcher.market.job_model.stops import DROPOFF_ID, PICKUP_ID
 from dispatcher.policy import load
+from dispatcher.pricing.prices import CALLED_OFF
 from geo.travel.roads.model import Roads
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
@@ -267,9 +268,13 @@ class MarketModel(DoorRules, SeriesRules):
 
     @rule(job=jobs, stop=st.sampled_from([PICKUP_ID, DROPOFF_ID, 1]), place=NEAR, accept_late=st.booleans())
     def operator_changes_stop(self, job, stop, place, accept_late):
-        """Correct a place. The fare never rises by it, and accepted pay never falls."""
+        """Correct a place. The fare never exceeds the agreed one, and accepted pay never falls."""
         before = queries.jobs(self.harness.market).get(job)
-        amounts = None if before is None else (before.fare.total.minor_units, before.pay.total.minor_units)
+        amounts = None
+        if before is not None:
+            # A new drop-off resumes a cancelled delivery, which takes back the credit for the part not served.
+            credit = -sum(line.minor_units for line in before.fare.lines if line.kind == CALLED_OFF)
+            amounts = (before.fare.total.minor_units + max(credit, 0), before.pay.total.minor_units)
         self.operator_moves(job, stop, place_at(place), accept_late=accept_late)
         if amounts is not None:
             after = queries.job(self.harness.market, job)
@@ -293,7 +298,7 @@ class MarketModel(DoorRules, SeriesRules):
 
     @rule(job=jobs, amount=st.sampled_from([None, 1, 500]))
     def operator_refunds(self, job, amount):
-        self._try(intervention("refund", job, refund_minor_units=amount, **BY_OPERATOR))
+        self._try(intervention("refund", job, refund_minor_units=amount, refund_all=amount is None, **BY_OPERATOR))
 
     @rule(courier=COURIERS, days=st.sampled_from([1, 14, 15]), suspend=st.booleans())
     def operator_admits(self, courier, days, suspend):

@@ -37,10 +37,22 @@ def test_a_used_or_unknown_quote_is_explained(quote_id: str, reason: str, words:
         harness.do(Command(PlaceJobRequest(client_id="ann", quote_id=quote_id)))
 
 
-@pytest.mark.parametrize("stop", ["pickup", "dropoff"])
-def test_an_empty_position_is_reported_as_empty(stop: str) -> None:
-    with raises_reason("TRIP_TOO_LONG", match=f"spec.{stop}.position: is empty"):
-        MarketHarness().place(**{stop: (0.0, 0.0)})
+@pytest.mark.parametrize(
+    ("field", "places"),
+    [
+        ("spec.pickup", {"pickup": (0.0, 0.0)}),
+        ("spec.dropoff", {"dropoff": (0.0, 0.0)}),
+        ("spec.pickup", {"pickup": (0.0, 0.0), "dropoff": (0.0, 0.0)}),
+        (r"spec.stops\[0\].place", {"stops": [{"place": {"position": {}}}]}),
+    ],
+)
+def test_an_empty_position_is_reported_as_empty(field: str, places: dict) -> None:
+    with raises_reason("INVALID_FIELD", match=f"{field}.position: is empty"):
+        MarketHarness().place(**places)
+
+
+def test_the_equator_and_the_prime_meridian_are_served() -> None:
+    assert MarketHarness().place(pickup=(0.0, 0.01), dropoff=(0.01, 0.0)).fare.total.minor_units
 
 
 def test_a_new_courier_is_told_to_go_online() -> None:

@@ -6,14 +6,12 @@ import pytest
 
 from dispatcher import policy
 from dispatcher.core.commands import Command
-from dispatcher.core.errors import InvalidField, WrongState
+from dispatcher.core.errors import WrongState
 from dispatcher.market import queries
 from gig.client import delivery
 from gig.v1 import types_pb2 as types_pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
-from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
-from services.worker.methods.interventions import select_items
 from tests.support.kit import HERE, MarketHarness, intervention
 from tests.support.market.operations import AGREED, BY, assign, to
 
@@ -78,10 +76,3 @@ def test_the_record_of_a_client_names_only_their_parcels(harness: MarketHarness)
         event.operator_acted.intervention for event in give(harness, PARCELS) if event.HasField("operator_acted")
     ]
     assert {one.client_id: one.job_ids for one in records} == {"dee": PARCELS[:1], "ann": PARCELS[1:], "": PARCELS}
-
-
-def test_other_interventions_take_no_tour(harness: MarketHarness) -> None:
-    with pytest.raises(InvalidField, match="as_tour"):
-        select_items(
-            harness.market, InterveneRequest(kind="INTERVENTION_KIND_CANCEL_JOB", job_ids=PARCELS, as_tour=True)
-        )

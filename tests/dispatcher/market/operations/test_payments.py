@@ -14,7 +14,6 @@ from dispatcher.market import Market, queries
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from gig.v1.operations_service_pb2 import InterveneRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
 from tests.support.kit import MarketHarness, intervention
 
@@ -29,7 +28,7 @@ def adjust(harness: MarketHarness, amount: int, **more: object) -> events_pb.Ope
 
 
 def refund(harness: MarketHarness, amount: int | None = None, **more: object) -> None:
-    harness.do(intervention("refund", "job", refund_minor_units=amount, **OLU, **more))
+    harness.do(intervention("refund", "job", refund_minor_units=amount, refund_all=amount is None, **OLU, **more))
 
 
 @pytest.fixture
@@ -50,19 +49,10 @@ def test_an_adjustment_is_explained_to_the_courier_and_balances(served: MarketHa
     assert check_ledger(served.log)[1] == []
 
 
-def test_an_amount_for_another_kind_of_intervention_does_not_refund_everything(served: MarketHarness) -> None:
-    amounts = [
-        {details.name: {field.name: 100}}
-        for details in InterveneRequest.DESCRIPTOR.fields
-        if details.message_type
-        for field in details.message_type.fields
-        if field.name.endswith("minor_units")
-    ]
-    assert amounts
-
-    for amount in amounts:
-        with pytest.raises(InvalidField, match="set refund_minor_units"):
-            refund(served, **amount)
+@pytest.mark.parametrize("amounts", [{}, {"refund_minor_units": 100, "refund_all": True}])
+def test_a_refund_needs_either_an_amount_or_refund_all(served: MarketHarness, amounts: dict) -> None:
+    with pytest.raises(InvalidField, match="refund_all"):
+        served.do(intervention("refund", "job", **amounts, **OLU))
 
 
 def test_only_an_earlier_adjustment_can_be_taken_back(served: MarketHarness) -> None:

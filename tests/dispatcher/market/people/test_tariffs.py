@@ -19,8 +19,11 @@ from tests.support.kit import MarketHarness, north, place_at, spec
 FLAT = policy_pb.Tariff(kind=types_pb.JOB_KIND_RIDE, base=450, waiting_per_minute=10)
 
 
-def set_tariff(harness: MarketHarness, *fares: policy_pb.Tariff) -> None:
-    harness.do(Command(SetClientTariffRequest(operator_id="olu", reason="contract", client_id="ann", fares=fares)))
+def set_tariff(harness: MarketHarness, *fares: policy_pb.Tariff, clear: bool = True) -> None:
+    request = SetClientTariffRequest(
+        operator_id="olu", reason="contract", client_id="ann", fares=fares, clear_fares=clear
+    )
+    harness.do(Command(request))
 
 
 def test_it_sets_only_the_fare_of_this_client_and_kind_and_the_decision_says_so() -> None:

@@ -10,7 +10,7 @@ from dispatcher import policy
 from dispatcher.core.commands import Command
 from dispatcher.core.times import SECOND, timestamp
 from dispatcher.explain.notice import build_short_notice
-from dispatcher.market import Market, PositionDelta
+from dispatcher.market import Market, PositionDelta, queries
 from dispatcher.market.engine.scheduler import Scheduler, SimulatedPositions
 from dispatcher.policy.loading import apply_changes
 from gig.v1 import offer_pb2 as offer_pb
@@ -269,13 +269,13 @@ def test_a_new_capacity_applies_to_recent_rides_as_it_would_after_a_restart() ->
         harness.online(f"car-{number}")
         harness.place(f"recent-{number}", f"rider-{number}", pickup=HERE, load={"persons": 3})
         harness.round()
-        offer = harness.market.state.offers.open[harness.job(f"recent-{number}").offer_id]
+        offer = queries.offers(harness.market)[harness.job(f"recent-{number}").offer_id]
         harness.answer(offer.offer_id, offer.courier_id)
     assert not is_offered(harness, 400)
 
     # Parties of three no longer fit into a car, so they are not the rides that Bo could wait for.
     smaller = apply_changes(
-        harness.market.state.policy, 'capacities = [{vehicle_type = "VEHICLE_TYPE_CAR", capacity = {persons = 2}}]'
+        queries.policy(harness.market), 'capacities = [{vehicle_type = "VEHICLE_TYPE_CAR", capacity = {persons = 2}}]'
     )
     harness.do(Command(SetPolicyRequest(operator_id="olu", policy=smaller)))
     harness.round()

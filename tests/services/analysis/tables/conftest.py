@@ -34,7 +34,7 @@ def busy_log(size: Size) -> list[events_pb.Event]:
     market.do(intervention("cancel_job", waiting, operator_id="olu", reason="the shop has closed"))
     market.do(intervention("send_notice", "courier-1", operator_id="olu", reason="storm", notice="Stay safe"))
     paid = next(job for job in queries.jobs(market.market).values() if job.money.fare_minor_units)
-    market.do(intervention("refund", paid.job_id, operator_id="olu", reason="late"))
+    market.do(intervention("refund", paid.job_id, refund_all=True, operator_id="olu", reason="late"))
     adjustment = {"job_id": paid.job_id, "minor_units": 500}
     market.do(
         intervention("adjust_pay", paid.courier_id, operator_id="olu", reason="the app was down", adjustment=adjustment)

@@ -174,7 +174,7 @@ async def test_a_refund_of_zero_is_rejected_instead_of_refunding_everything(serv
         with pytest.raises(grpc.aio.AioRpcError, match="refund_minor_units"):
             await intervene(market.operations, "REFUND", job_id, refund_minor_units=0)
 
-        money = (await intervene(market.operations, "REFUND", job_id)).job.money
+        money = (await intervene(market.operations, "REFUND", job_id, refund_all=True)).job.money
         assert money.refunded_minor_units == money.fare_minor_units > 0
 
 

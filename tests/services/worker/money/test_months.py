@@ -73,7 +73,7 @@ async def take(coop: Coop, step: tuple[Any, ...], number: int) -> None:
             await coop.go_to(month, seconds)
         case "settle", back, person_id, part, release:
             month = MONTHS[max(MONTHS.index((await coop.olu.month()).month) - back, 0)]
-            await coop.settle(month, person_id, part_minor_units=part, release=release)
+            await coop.settle(month, person_id, part_minor_units=part or None, release=release)
         case "account", person_id, part:
             await coop.pay(person_id, part)
 

@@ -40,6 +40,8 @@ async def preview(market: HandMarket, policy: Policy, role: str = "operator") ->
 
 async def announce(market: HandMarket, policy: Policy) -> None:
     request = oversight_pb.SetPolicyRequest(request_id=str(policy.pays[0].base), operator_id="olu", policy=policy)
+    current = await market.oversight.GetPolicy(oversight_pb.GetPolicyRequest())
+    request.based_on.CopyFrom(current.announced.policy if current.HasField("announced") else current.policy)
     await market.oversight.SetPolicy(request)
 
 

@@ -61,7 +61,8 @@ async def online(market: HandMarket, courier_id: str, north: float = 0.0) -> Non
 
 
 async def assign(market: HandMarket, job_id: str, courier_id: str, mode: str = "AGREED") -> None:
-    chosen = operations_pb.Assignment(courier_id=courier_id, mode=f"ASSIGNMENT_MODE_{mode}", evidence="by phone")
+    evidence = "by phone" if mode == "AGREED" else ""
+    chosen = operations_pb.Assignment(courier_id=courier_id, mode=f"ASSIGNMENT_MODE_{mode}", evidence=evidence)
     await intervene(market.operations, "ASSIGN_JOB", job_id, assignment=chosen)
 
 

@@ -196,7 +196,9 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
         ),
         "PageService/ReplayOverview": ReplayOverviewRequest(time={"seconds": 2**32}),
         "AccessService/ListDevices": access_pb.ListDevicesRequest(person_id=person),
-        "AccessService/SignOut": access_pb.SignOutRequest(request_id="cross", operator_id=person, person_id="guest"),
+        "AccessService/SignOut": access_pb.SignOutRequest(
+            request_id="cross", operator_id=person, person_id="guest", all_devices=True
+        ),
         "OperationsService/PreviewTariff": operations_pb.PreviewTariffRequest(tariff={"kind": "JOB_KIND_RIDE"}),
         "OperationsService/GetClientLimits": operations_pb.GetClientLimitsRequest(client_id=person),
         "OperationsService/Intervene": operations_pb.InterveneRequest(

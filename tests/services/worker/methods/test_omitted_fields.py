@@ -1,0 +1,126 @@
+"""An operator's update keeps what it omits. Removing something, or acting on everything, needs an explicit field."""
+
+from __future__ import annotations
+
+import pytest
+from google.protobuf.message import Message
+
+from dispatcher.core.messages import copy_message
+from dispatcher.core.times import DAY_US, timestamp
+from gig.client import InvalidRequest
+from gig.v1 import operations_service_pb2 as operations_pb
+from gig.v1.access_service_pb2 import SignOutRequest
+from gig.v1.courier_service_pb2 import CourierDocument
+from gig.v1.months_pb2 import CorrectShiftRequest, GetTimesheetRequest, SettleMonthRequest
+from gig.v1.oversight_service_pb2 import SetBlockRequest, SetZonesRequest
+from gig.v1.people_service_pb2 import SetProfileRequest
+from gig.v1.policy_pb2 import Tariff
+from gig.v1.webhook_service_pb2 import ListWebhooksRequest, SetWebhookRequest
+from tests.support.coop import OLU, Coop
+
+
+def cancelling(**selection: object) -> Message:
+    return operations_pb.InterveneRequest(
+        kind="INTERVENTION_KIND_CANCEL_JOB", selection={"states": ["JOB_STATE_QUEUED"], **selection}, **OLU
+    )
+
+
+async def test_a_request_that_would_destroy_something_by_omission_is_rejected(coop) -> None:
+    nothing_paid = {"person_id": "shop", "account": "ACCOUNT_CLIENT", "last_sequence": 1, "part_minor_units": 0}
+    requests = {
+        "blocked": SetBlockRequest(client_id="shop", courier_id="bo", **OLU),
+        "geojson": SetZonesRequest(),
+        "all_devices": SignOutRequest(person_id="bo"),
+        "unpin": operations_pb.PinSeriesRequest(series_id="series", **OLU),
+        "clear_fares": operations_pb.SetClientTariffRequest(client_id="shop", **OLU),
+        "part_minor_units": SettleMonthRequest(month="2027-10", periods=[nothing_paid], **OLU),
+        "selection.courier_id": cancelling(courier_id=""),
+        "selection.zone": cancelling(zone=""),
+        "selection.text": cancelling(text=""),
+    }
+    async with coop() as here:
+        for field, request in requests.items():
+            with pytest.raises(InvalidRequest, match=field):
+                await here.olu.call(request)
+
+        step = await here.olu.intervene("INTERVENTION_KIND_RECORD_STEP", "A test.", job_ids=[await here.serve()])
+        assert step.results[0].error_field == "completion.step"
+
+
+async def test_no_parameter_of_a_policy_is_removed_without_based_on(coop) -> None:
+    async with coop("tax_basis_points = 450") as here:
+        current = (await here.olu.policy()).policy
+        without_section, without_rate, without_price = (copy_message(current) for _ in range(3))
+        without_section.ClearField("cancellations")
+        without_rate.ClearField("tax_basis_points")
+        without_price.fares[0].ClearField("per_km")
+
+        for path, policy in {
+            "cancellations": without_section,
+            "tax": without_rate,
+            r"fares.0..per_km": without_price,
+        }.items():
+            with pytest.raises(InvalidRequest, match=f"would remove {path}"):
+                await here.olu.set_policy(policy)
+
+        assert not (await here.olu.set_policy(without_section, based_on=current)).policy.cancellations
+
+
+async def read_documents(here: Coop, *documents: CourierDocument, clear: bool = False) -> list[CourierDocument]:
+    request = operations_pb.AdmitCourierRequest(courier_id="bo", documents=documents, clear_documents=clear, **OLU)
+    return list((await here.olu.call(request)).admission.documents)
+
+
+async def test_an_admission_keeps_omitted_documents_and_expiry_dates(coop) -> None:
+    async with coop() as here:
+        soon, later = (timestamp(here.market.clock.now() + days * DAY_US) for days in (30, 400))
+        licence = CourierDocument(kind="licence", reference="L-1", expire_time=soon)
+        insurance = CourierDocument(kind="insurance", reference="I-1", expire_time=soon)
+        await read_documents(here, licence, insurance)
+
+        insurance.expire_time.CopyFrom(later)
+        assert await read_documents(here, insurance) == [licence, insurance]
+        undated = CourierDocument(kind="licence", reference="L-1")
+        assert await read_documents(here, undated) == [licence, insurance]
+        assert await read_documents(here, undated, clear=True) == [undated]
+
+
+async def test_a_tariff_for_one_kind_of_job_keeps_the_other(coop) -> None:
+    ride, delivery = (Tariff(kind=f"JOB_KIND_{kind}", base=400) for kind in ("RIDE", "DELIVERY"))
+    async with coop() as here:
+        for fares, clear, expected in [([ride], False, [ride]), ([delivery], False, [ride, delivery]), ([], True, [])]:
+            request = operations_pb.SetClientTariffRequest(client_id="shop", fares=fares, clear_fares=clear, **OLU)
+            assert list((await here.olu.call(request)).tariff.fares) == expected
+
+
+async def test_a_role_is_added_to_a_profile(coop) -> None:
+    async with coop() as here:
+        for role, clear, expected in [("client", False, 1), ("courier", False, 2), ("courier", True, 1)]:
+            response = await here.olu.call(SetProfileRequest(person_id="bo", roles=[role], clear_roles=clear))
+            assert (role in response.profile.roles, len(response.profile.roles)) == (True, expected)
+
+
+async def test_a_webhook_keeps_its_event_types(coop) -> None:
+    async with coop() as here:
+        for fields, kinds in [
+            ({"kinds": ["job_placed"]}, ["job_placed"]),
+            ({}, ["job_placed"]),
+            ({"clear_kinds": True}, []),
+        ]:
+            await here.olu.call(SetWebhookRequest(name="books", url="http://127.0.0.1:9/", **fields))
+            assert (await here.olu.call(ListWebhooksRequest())).webhooks[0].kinds == kinds
+
+
+async def test_a_corrected_shift_keeps_its_breaks(coop) -> None:
+    async with coop("employment.hourly_wage = 1400") as here:
+        await here.olu.call(SetProfileRequest(person_id="bo", roles=["courier"]))
+        await here.go_to("2027-11", 86_400)
+        start_s = here.market.clock.now() // 10**6 - 9 * 3600
+
+        shift_id = 0
+        for hours, breaks, gross in [(8, {"seconds": 3600}, 7 * 1400), (7, None, 6 * 1400), (7, {}, 7 * 1400)]:
+            times = {"start_time": {"seconds": start_s}, "end_time": {"seconds": start_s + hours * 3600}}
+            await here.olu.call(CorrectShiftRequest(courier_id="bo", shift_id=shift_id, breaks=breaks, **times, **OLU))
+            (row,) = (await here.olu.call(GetTimesheetRequest(courier_id="bo"))).rows
+            assert row.shift.gross_minor_units == gross
+            shift_id = row.shift.shift_id
