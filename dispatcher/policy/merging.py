@@ -33,6 +33,14 @@ def find_undone_changes(base: Policy, ours: Policy, theirs: Policy) -> list[tupl
     return diff_policies(merge_policies(base, theirs, ours), ours, with_labels=True)
 
 
+def find_removed_parameters(before: Policy, after: Policy) -> list[str]:
+    """Return the paths of the parameters that ``after`` omits, unless their defaults give the same values."""
+    filled = copy_message(after)
+    fill_in(filled)
+    changed_paths = {path for path, *_ in diff_policies(before, filled)}
+    return [path for path, _, value, _ in diff_policies(before, after) if not value and path in changed_paths]
+
+
 def find_base(history: Sequence[PolicyPublication], file_id: str) -> int:
     """Return the index of the latest publication from a file's path, falling back to the market's first policy."""
     return max((index for index, entry in enumerate(history) if entry.file_id == file_id), default=0)

@@ -9,6 +9,7 @@ therefore cached by content so that each is parsed only once.
 
 from __future__ import annotations
 
+import json
 import re
 import reprlib
 from dataclasses import dataclass, field, replace
@@ -28,6 +29,8 @@ MAX_CLASSES = 50
 MAX_ZONES = 10_000
 MAX_POINTS = 200_000
 MAX_NAME_LENGTH = 100
+_RULE_BY_PROPERTY = {"vehicles": Rule.NO_ENTRY, "multiplier": Rule.SURGE_OVERRIDE}
+_RULE_WORDS = frozenset(rule.value.replace("_", "") for rule in Rule if rule is not Rule.SERVICE_AREA)
 # Names are truncated to this length in error messages.
 MAX_LABEL_LENGTH = 24
 # Limits lookup time by capping the pairs of overlapping bounding boxes. Each zone also counts as overlapping itself.
@@ -98,6 +101,18 @@ def zones_from_log(text: str) -> ZoneSet:
     if cached is not None:
         return cached
     return _LOGGED.add(text, _read(text, checked=False))
+
+
+def keep_omitted_zones(zones: ZoneSet, earlier: ZoneSet) -> str:
+    """Return the document of ``zones``, followed by the earlier zones whose names it does not use."""
+    names = {zone.name for zone in zones.zones}
+    collection = json.loads(zones.document)
+    for feature in read_features(earlier.document, checked=False).features:
+        name = _parse_name(feature, Violations(str), checked=False)
+        if name not in names:
+            properties = feature.properties | {"name": name}
+            collection["features"].append({"type": "Feature", "properties": properties, "geometry": feature.geometry})
+    return json.dumps(collection, separators=(",", ":"))
 
 
 def _read(text: str, checked: bool, repair: bool = True) -> ZoneSet:
@@ -180,11 +195,22 @@ def _parse_name(feature: Feature, violations: Violations, checked: bool) -> str:
 
 
 def _check_property_names(features: list[Feature], violations: Violations) -> None:
-    """Reject miscapitalised "rule" properties, since ignoring one would reverse the zone's meaning."""
+    """Reject properties that were meant to set a rule, since ignoring one would reverse the zone's meaning.
+
+    Other properties are allowed, because map editors and open data add their own.
+    """
     for feature in features:
-        for name in feature.properties:
-            if name != "rule" and name.lower() == "rule":
-                violations.add(feature.index, f"the property {_format_value(name)} has no effect: rename it to 'rule'")
+        rule = feature.properties.get("rule")
+        for name, value in feature.properties.items():
+            words = {re.sub("[^a-z]", "", str(text).lower()).removesuffix("s") for text in (name, value)}
+            is_misnamed = name not in ("rule", "name", "class") and (
+                name.lower() == "rule" or (not rule and words & _RULE_WORDS)
+            )
+            if is_misnamed:
+                advice = "rename it to 'rule'" if name.lower() == "rule" else 'set a rule, as in "rule": "no_pickup"'
+                violations.add(feature.index, f"the property {_format_value(name)} has no effect: {advice}")
+            elif value and name in _RULE_BY_PROPERTY and rule != _RULE_BY_PROPERTY[name].value:
+                violations.add(feature.index, f"{name!r} only applies to the rule {_RULE_BY_PROPERTY[name].value}")
 
 
 def _parse_zone(feature: Feature, name: str, violations: Violations) -> Zone:

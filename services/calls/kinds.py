@@ -29,7 +29,7 @@ class Kinds(NamedTuple):
 KINDS: Mapping[type[Message], Kinds] = {
     InterveneRequest: Kinds(
         selector="kind",
-        common=("request_id", "operator_id", "reason", "job_ids", "selection", "preview"),
+        common=("job_ids", "selection", "preview", "reason", "operator_id", "request_id"),
         details={
             "CANCEL_JOB": ("fault",),
             "ASSIGN_JOB": ("assignment", "as_tour"),
@@ -62,10 +62,10 @@ def find_unused_fields(request: Message) -> Iterator[Violation]:
         for path, message in find_messages_with_paths(request, message_class):
             enum = get_descriptor(message).fields_by_name[kinds.selector].enum_type
             kind = enum.values_by_number[getattr(message, kinds.selector)].name.removeprefix(get_enum_prefix(enum))
-            details = kinds.details.get(kind, ())
+            used = (*kinds.details.get(kind, ()), *kinds.common)
 
-            text = f"does not apply to {kind}, which takes {', '.join(details) or 'no further fields'}"
-            for field in _find_other_fields(message, (kinds.selector, *kinds.common, *details)):
+            text = f"does not apply to {kind}, which takes {', '.join(used)}"
+            for field in _find_other_fields(message, (kinds.selector, *used)):
                 yield f"{path}.{field}".removeprefix("."), text
 
 

@@ -24,7 +24,7 @@ from dispatcher.core.validation.structure import Violation
 SURROGATE = re.compile("[\ud800-\udfff]")
 INTEGER = re.compile(r"-?[0-9]{1,20}")
 # How similar a field's name must be to an unknown name to be suggested, from 0 to 1.
-MIN_SIMILARITY = 0.7
+MIN_SIMILARITY = 0.75
 # Minimum and maximum value for each integer field type.
 RANGES = {
     FieldDescriptor.CPPTYPE_INT32: (-(2**31), 2**31 - 1),
@@ -104,12 +104,12 @@ def _describe_unknown(name: str, descriptor: Descriptor) -> str:
     if name in declaration.reserved_name:
         return "no longer exists: delete it"
 
-    # A field may also belong one level further down, as pickup_after does in a request's spec.
     own_names = [field.name for field in descriptor.fields]
-    paths = {path.rpartition(".")[2]: path for path in (*_list_nested_paths(descriptor), *own_names)}
     snake_case = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+    matches = get_close_matches(snake_case, own_names, n=1, cutoff=MIN_SIMILARITY)
 
-    matches = [paths[match] for match in get_close_matches(snake_case, paths, n=1, cutoff=MIN_SIMILARITY)]
+    # A field may also belong one level further down, as pickup_after does in a request's spec.
+    matches = matches or [path for path in _list_nested_paths(descriptor) if path.endswith(f".{snake_case}")]
     if "amount" in snake_case:
         matches = [own_name for own_name in own_names if own_name.endswith("minor_units")] or matches
 

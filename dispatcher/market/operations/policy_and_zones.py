@@ -20,8 +20,7 @@ from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.roads import check_roads
 from dispatcher.policy.defaults import fill_in
-from dispatcher.policy.document import diff_policies
-from dispatcher.policy.merging import find_undone_changes
+from dispatcher.policy.merging import find_removed_parameters, find_undone_changes
 from geo.zones.documents import BYTE_ORDER_MARK, ZoneError
 from geo.zones.geojson import zones_from_geojson
 from gig.v1 import events_pb2 as events_pb
@@ -70,9 +69,11 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
         raise InvalidField("effective_time", text, "NOTICE_TOO_SHORT")
 
     if effective_us > now_us:
+        announced_policy = copy_message(request.policy)
+        fill_in(announced_policy)
         context.add(
             policy_announced=events_pb.PolicyAnnounced(
-                policy=request.policy,
+                policy=announced_policy,
                 operator_id=request.operator_id,
                 effective_time=timestamp(effective_us),
                 file_id=request.file_id,
@@ -95,9 +96,7 @@ def _check_nothing_undone(request: SetPolicyRequest, latest: policy_pb.Policy) -
 
 def _check_nothing_removed(new_policy: policy_pb.Policy, latest: policy_pb.Policy) -> None:
     """Raise InvalidField if a policy omits a parameter that is set."""
-    complete = copy_message(new_policy)
-    fill_in(complete)
-    if paths := [path for path, _, value, _ in diff_policies(latest, complete) if not value]:
+    if paths := find_removed_parameters(latest, new_policy):
         text = f"send the whole policy, or confirm by setting based_on to it. This would remove {', '.join(paths)}"
         raise InvalidField("policy", text)
 

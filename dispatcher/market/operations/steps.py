@@ -121,6 +121,8 @@ def prepare_completion(state: MarketState, request: InterveneRequest, context: C
     completion = request.completion
     if request.kind == transparency_pb.INTERVENTION_KIND_RECORD_STEP and not completion.step:
         raise InvalidField("completion.step", "is required: to complete the whole job, use COMPLETE_JOB")
+    if completion.cash_reason and not completion.HasField("cash_minor_units"):
+        raise InvalidField("completion.cash_minor_units", "is required with cash_reason: enter the cash collected")
 
     job = get_job_or_past(state, context.item_id, context.past, needs_events=True)
     if late_work := _add_late_step(state, job, request, context):

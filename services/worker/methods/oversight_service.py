@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection
+from dataclasses import replace
 
 from dispatcher import policy
 from dispatcher.core.messages import copy_message
@@ -19,6 +20,7 @@ from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import diff_policies
 from dispatcher.policy.merging import find_base
 from geo.zones.documents import BYTE_ORDER_MARK, MAX_LISTED_VIOLATIONS
+from geo.zones.geojson import keep_omitted_zones
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
 from services.calls.call import Call
@@ -123,12 +125,13 @@ class OversightService:
         return await self._previews.preview_courier(call.request.courier_id)
 
     async def set_policy(self, call: Call[oversight_pb.SetPolicyRequest]) -> oversight_pb.SetPolicyResponse:
-        request = call.request
-        policy.check_servable(policy.validate_policy(request.policy), matchers=self._matchers)
+        # Validation fills in the defaults, but the market must see which parameters the request omits.
+        new_policy = policy.validate_policy(copy_message(call.request.policy))
+        policy.check_servable(new_policy, matchers=self._matchers)
 
         def view(market: Market) -> oversight_pb.SetPolicyResponse:
             announced = queries.announced_policy(market)
-            if announced is not None and announced.policy == request.policy:
+            if announced is not None and announced.policy == new_policy:
                 return oversight_pb.SetPolicyResponse(policy=announced.policy, effective_time=announced.effective_time)
             return oversight_pb.SetPolicyResponse(
                 policy=queries.policy(market), effective_time=timestamp(self._runtime.clock.now())
@@ -140,8 +143,17 @@ class OversightService:
         return await fetch_zones(self._runtime, call.request.version)
 
     async def set_zones(self, call: Call[oversight_pb.SetZonesRequest]) -> oversight_pb.SetZonesResponse:
-        request = call.request
+        request = copy_message(call.request)
         zones = await self._zone_reader.read(request.geojson.removeprefix(BYTE_ORDER_MARK))
+        earlier, version = await self._runtime.read(
+            lambda market: (queries.zones(market), queries.zones_version(market))
+        )
+        omitted_names = {zone.name for zone in earlier.zones} - {zone.name for zone in zones.zones}
+        if omitted_names and zones.zones and not request.based_on:
+            request.geojson = await asyncio.to_thread(keep_omitted_zones, zones, earlier)
+            request.based_on = version
+            zones = await self._zone_reader.read(request.geojson)
+
         if request.validate_only:
             return await preview_zones(self._runtime, zones)
 
@@ -152,7 +164,7 @@ class OversightService:
                 version=queries.zones_version(market),
             )
 
-        return await self._runtime.submit(build_command(self._runtime, call), view)
+        return await self._runtime.submit(replace(build_command(self._runtime, call), request=request), view)
 
     async def get_forecast(self, call: Call[oversight_pb.GetForecastRequest]) -> oversight_pb.GetForecastResponse:
         return await self._runtime.read(

@@ -228,3 +228,22 @@ def test_a_document_is_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(geojson, "_read", None)
     assert zones_from_geojson("".join(list(text))) is zones
     assert zones_from_log(text) is zones
+
+
+@pytest.mark.parametrize(
+    "properties",
+    [
+        {"noPickup": True},
+        {"type": "no_pickup"},
+        {"rules": "queue"},
+        {"multiplier": 2},
+        {"rule": "queue", "vehicles": ["car"]},
+    ],
+)
+def test_a_property_that_was_meant_to_set_a_rule_is_rejected(properties: dict) -> None:
+    with pytest.raises(ZoneError, match=f"'{[*properties][-1]}'"):
+        zones_from_geojson(collection(square(0, 0, 1, **properties)))
+
+
+def test_a_zone_may_be_named_like_a_rule_and_have_foreign_properties() -> None:
+    assert zones_from_geojson(collection(square(0, 0, 1, name="Queue", cartodb_id=7, multiplier=None))).has_service_area

@@ -110,7 +110,7 @@ async function send(validateOnly) {
     operatorId: viewerId(),
     geojson: JSON.stringify(draft.collection),
     validateOnly,
-    basedOn: validateOnly ? "0" : draft.version,
+    basedOn: draft.version,
   });
   if (validateOnly)
     say([

@@ -7,6 +7,7 @@ from google.protobuf.message import Message
 
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import DAY_US, timestamp
+from dispatcher.market import queries
 from gig.client import InvalidRequest
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1.access_service_pb2 import SignOutRequest
@@ -17,6 +18,7 @@ from gig.v1.people_service_pb2 import SetProfileRequest
 from gig.v1.policy_pb2 import Tariff
 from gig.v1.webhook_service_pb2 import ListWebhooksRequest, SetWebhookRequest
 from tests.support.coop import OLU, Coop
+from tests.support.zones import collection, square
 
 
 def cancelling(**selection: object) -> Message:
@@ -63,6 +65,13 @@ async def test_no_parameter_of_a_policy_is_removed_without_based_on(coop) -> Non
             with pytest.raises(InvalidRequest, match=f"would remove {path}"):
                 await here.olu.set_policy(policy)
 
+        with_limit = copy_message(current)
+        with_limit.client_limits.open_jobs = 7
+        current = (await here.olu.set_policy(with_limit)).policy
+        with_limit.client_limits.ClearField("open_jobs")  # which has a default
+        with pytest.raises(InvalidRequest, match=r"would remove client_limits\.open_jobs"):
+            await here.olu.set_policy(with_limit)
+
         assert not (await here.olu.set_policy(without_section, based_on=current)).policy.cancellations
 
 
@@ -91,6 +100,33 @@ async def test_a_tariff_for_one_kind_of_job_keeps_the_other(coop) -> None:
         for fares, clear, expected in [([ride], False, [ride]), ([delivery], False, [ride, delivery]), ([], True, [])]:
             request = operations_pb.SetClientTariffRequest(client_id="shop", fares=fares, clear_fares=clear, **OLU)
             assert list((await here.olu.call(request)).tariff.fares) == expected
+
+
+async def test_a_clients_tariff_loses_no_rate_by_omission(coop) -> None:
+    async with coop() as here:
+        request = operations_pb.SetClientTariffRequest(client_id="shop", **OLU)
+        request.fares.add(kind="JOB_KIND_RIDE", base=400, per_km=100)
+        await here.olu.call(copy_message(request))
+
+        request.fares[0].ClearField("per_km")
+        with pytest.raises(InvalidRequest, match=r"would remove fares.0..per_km"):
+            await here.olu.call(request)
+
+
+async def test_zones_are_removed_only_by_an_edit_of_a_version_or_an_empty_collection(coop) -> None:
+    town, harbour = (square(-74, 40, size, name=name) for size, name in [(1, "town"), (0.1, "harbour")])
+    async with coop() as here:
+
+        async def publish(*features: dict, based_on: int = 0) -> tuple[list[str], int]:
+            response = await here.olu.call(SetZonesRequest(geojson=collection(*features), based_on=based_on))
+            return [zone.name for zone in queries.zones(here.market.host.runtime.market).zones], response.version
+
+        await publish(town)
+        await publish(harbour)
+        names, version = await publish(harbour)
+        assert names == ["harbour", "town"]
+        assert (await publish(town, based_on=version))[0] == ["town"]
+        assert (await publish())[0] == []
 
 
 async def test_a_role_is_added_to_a_profile(coop) -> None:
