@@ -70,6 +70,7 @@ class PositionUpdate:
     latitude: float
     longitude: float
     time_us: int
+    accuracy_m: float = 0.0
 
 
 class Live(Protocol):

@@ -168,6 +168,10 @@ class Reruns:
             removed_by = _find_removing_filter(problem, candidates, job_index, courier_index, pair_problem)
             result.gate = filter_to_proto(removed_by)
             result.sentence = f"You were not compared: {FILTERS[removed_by].why_no_offer}."
+            if removed_by is EligibilityFilter.QUEUE and courier_number in body.off_rank_numbers:
+                result.sentence = "You kept your place in the queue, but missed this turn: you were away from the zone."
+            elif removed_by is EligibilityFilter.QUEUE and courier_number in body.unlocated_numbers:
+                result.sentence = "You kept your place in the queue, but missed this turn: your GPS was too inaccurate."
             return result
 
         result.cost = int(candidates.cost[edge])

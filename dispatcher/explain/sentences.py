@@ -492,7 +492,8 @@ def explain_cancellation(
 def _describe_cancellation_payment(
     body: events_pb.JobCancelled | events_pb.JobReleased, amount: int, language: Language, person_id: str
 ) -> str:
-    if body.came_no_nearer and person_id == body.courier_id:
+    is_unpaid = body.came_no_nearer and all(leg.holder_id != body.courier_id for leg in body.postings.legs)
+    if is_unpaid and person_id == body.courier_id:
         return language.gettext("Your phone came no nearer to the pickup, so you are not paid.")
     return _describe_payment(body, amount, language)
 

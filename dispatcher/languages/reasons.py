@@ -108,6 +108,8 @@ SENTENCES = require_exhaustive(
         types_pb.REASON_CODE_NO_SHOW: N_("the courier waited {duration} at the pickup, and the client did not come"),
         types_pb.REASON_CODE_COURIER_LATE: N_("the courier was {duration} later than announced to the client"),
         types_pb.REASON_CODE_COURIER_RUNNING_LATE: N_("the courier was expected {duration} later than announced"),
+        types_pb.REASON_CODE_COURIER_NOT_SEEN: N_("the courier's location had not been updated for {duration}"),
+        types_pb.REASON_CODE_ARRIVAL_UNCONFIRMED: N_("GPS did not show the driver waiting at the pickup"),
         types_pb.REASON_CODE_CONTACT_LOST: N_(
             "the courier has picked up the job, and their phone has been silent since {name} ({duration})"
         ),

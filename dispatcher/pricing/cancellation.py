@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from dispatcher.core.reasons import Value, build_reason, to_money_value
 from dispatcher.core.times import duration_us, timestamp_us
+from dispatcher.pricing.tariffs import BASIS_POINTS, div_round_half_up
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
@@ -18,11 +19,20 @@ HELD = (job_pb.JOB_STATE_ASSIGNED, job_pb.JOB_STATE_AT_PICKUP)
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Who is at fault, and why. If ``came_no_nearer`` is set, the courier did not approach the pickup and is unpaid."""
+    """Who is at fault, and why.
+
+    Attributes:
+        came_no_nearer: Whether the courier did not approach the pickup. Any pay is then held for review.
+        is_unpaid: Whether GPS shows that they did not even move, so that they get nothing.
+        is_fee_waived: Whether the client would be at fault if the reported arrival were true. The platform then owes
+            the courier what the client's fee would have paid, subject to a review.
+    """
 
     fault: job_pb.Fault.ValueType
     why: Reason
     came_no_nearer: bool = False
+    is_unpaid: bool = False
+    is_fee_waived: bool = False
 
 
 RESERVED = Finding(job_pb.FAULT_CLIENT, build_reason(types_pb.REASON_CODE_RESERVED_PICKUP_NEAR))
@@ -122,6 +132,13 @@ def _judge_late_courier(
     return None
 
 
+def waive_fee(late_finding: Finding) -> Finding:
+    """Return the finding for an arrival that GPS does not confirm. ``late_finding`` judges the job without it."""
+    is_late = late_finding.fault == job_pb.FAULT_PLATFORM
+    why = late_finding.why if is_late else build_reason(types_pb.REASON_CODE_ARRIVAL_UNCONFIRMED)
+    return Finding(job_pb.FAULT_PLATFORM, why, is_fee_waived=True)
+
+
 def find_cancellation_row(
     rows: Iterable[policy_pb.CancellationRow],
     job: job_pb.Job,
@@ -145,9 +162,12 @@ def find_cancellation_row(
 def find_terms(
     rows: Iterable[policy_pb.CancellationRow], job: job_pb.Job, by: job_pb.Actor.ValueType, finding: Finding
 ) -> policy_pb.CancellationRow | None:
-    """Return the cancellation row for a finding, omitting the courier's pay if they did not approach the pickup."""
-    row = find_cancellation_row(rows, job, by, finding.fault)
-    if row is not None and finding.came_no_nearer:
+    """Return the cancellation row for a finding, adjusted if the courier is unpaid or the client's fee is waived."""
+    row = find_cancellation_row(rows, job, by, job_pb.FAULT_CLIENT if finding.is_fee_waived else finding.fault)
+    if row is not None and finding.is_fee_waived:
+        share = div_round_half_up(row.fee_minor_units * row.courier_share_basis_points, BASIS_POINTS)
+        return policy_pb.CancellationRow(compensation_minor_units=share + row.compensation_minor_units)
+    if row is not None and finding.is_unpaid:
         return policy_pb.CancellationRow(fee_minor_units=row.fee_minor_units)
     return row
 

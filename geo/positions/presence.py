@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from functools import cache
+from math import inf
 
 import numpy as np
 
@@ -67,13 +69,14 @@ class Presence:
 class Sightings:
     """One person's GPS fixes in chronological order, as equal-length columns of Unix microseconds and degrees.
 
-    ``rough_us`` lists the times of the fixes that count as evidence for pay, but are too inaccurate for dispatch.
+    ``accuracies_m`` maps a fix's time to its reported accuracy. This is infinite for a rough fix, which counts as
+    evidence of driving but is too inaccurate to show where the person is.
     """
 
     times_us: Ints
     latitudes: Floats
     longitudes: Floats
-    rough_us: tuple[int, ...] = ()
+    accuracies_m: Mapping[int, float] = field(default_factory=dict)
 
     @staticmethod
     @cache
@@ -83,12 +86,13 @@ class Sightings:
     def since(self, time_us: int) -> Sightings:
         """Return the sightings at or after ``time_us``."""
         first = int(np.searchsorted(self.times_us, time_us))
-        return Sightings(self.times_us[first:], self.latitudes[first:], self.longitudes[first:], self.rough_us)
+        return Sightings(self.times_us[first:], self.latitudes[first:], self.longitudes[first:], self.accuracies_m)
 
     def without_rough(self) -> Sightings:
         """Return only the sightings that are accurate enough for dispatch."""
-        is_accurate = ~np.isin(self.times_us, self.rough_us)
-        return Sightings(self.times_us[is_accurate], self.latitudes[is_accurate], self.longitudes[is_accurate])
+        rough_us = [time_us for time_us, metres in self.accuracies_m.items() if metres == inf]
+        rows = ~np.isin(self.times_us, rough_us)
+        return Sightings(self.times_us[rows], self.latitudes[rows], self.longitudes[rows], self.accuracies_m)
 
     def with_position(self, time_us: int, latitude: float, longitude: float) -> Sightings:
         """Return a copy with a new sighting inserted in chronological order."""
@@ -97,7 +101,7 @@ class Sightings:
             np.insert(self.times_us, index, time_us),
             np.insert(self.latitudes, index, latitude),
             np.insert(self.longitudes, index, longitude),
-            self.rough_us,
+            self.accuracies_m,
         )
 
 
@@ -142,7 +146,7 @@ def remove_outliers(sightings: Sightings, reach: Reach) -> Sightings:
     # The first and last sightings have only one neighbour each.
     is_outlier = np.r_[True, is_impossible] & np.r_[is_impossible, True]
     return Sightings(
-        sightings.times_us[~is_outlier], latitudes[~is_outlier], longitudes[~is_outlier], sightings.rough_us
+        sightings.times_us[~is_outlier], latitudes[~is_outlier], longitudes[~is_outlier], sightings.accuracies_m
     )
 
 

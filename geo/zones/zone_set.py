@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import Enum
 from math import cos, radians
@@ -222,6 +222,13 @@ class ZoneSet:
             # Assign in reverse so that each point's first zone overwrites the others.
             queue[point[::-1]] = self._queue_number_by_zone[zone[::-1]]
         return queue
+
+    def build_queue_ruler(self, name: str) -> Callable[[float, float], float]:
+        """Return a function that gives the distance in metres from a latitude and longitude to a queue zone."""
+        polygon = next(zone.polygon for zone in self.zones if zone.rule is Rule.QUEUE and zone.name == name)
+        scale = METRES_PER_DEGREE * np.array([cos(radians(polygon.bounds[1])), 1])
+        flat = shapely.transform(polygon, lambda points: points * scale)
+        return lambda latitude, longitude: float(shapely.distance(flat, shapely.points(scale * (longitude, latitude))))
 
     def has_queue_within(self, latitude: float, longitude: float, metres: float) -> bool:
         """Return whether a queue zone's bounding box is within ``metres`` of the point along both axes."""

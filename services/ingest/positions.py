@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sized
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 
@@ -88,7 +88,9 @@ class Positions:
         self.intake = LocationIntake(
             self.index, self.clocks, self._report, self._notices, self.trail, wake, self._is_planar
         )
-        self.phones = Phones(self.sightings, self.index.positions_e7, self.seen, self.intake.rough_fixes)
+        self.phones = Phones(
+            self.sightings, self.index.positions_e7, self.seen, self.intake.rough_fixes, self.has_only_unusable_fixes
+        )
 
     def restore_from_log(self, courier_ids: Iterable[str]) -> None:
         """Restore the last logged positions after the market loads, to be used until couriers report new ones.
@@ -195,7 +197,7 @@ class Positions:
             age=duration(age_us),
             stale=bool(self.find_stale(numbers, now).size),
             unreachable=bool(self.find_unreachable(numbers, now)),
-            fixes_ignored=self.intake.ignored_batches[numbers.item()] >= NOTICE_AFTER,
+            fixes_ignored=self.has_only_unusable_fixes(numbers.item()),
             limit=duration(position_limit_us(queries.policy(market))),
         )
 
@@ -265,7 +267,18 @@ class Positions:
             return Sightings.none()
 
         self.intake.drain()
-        return self.trail.get_sightings(number)
+        trail = self.trail.get_sightings(number)
+        rough = self.intake.rough_fixes.get(number)
+        if rough is None or rough.time_us <= trail.times_us.max(initial=0):
+            return trail
+
+        # The trail keeps a slot's usable fix, so the newest rough one may be missing.
+        trail = trail.with_position(rough.time_us, rough.latitude, rough.longitude)
+        return replace(trail, accuracies_m={**trail.accuracies_m, rough.time_us: np.inf})
+
+    def has_only_unusable_fixes(self, number: int) -> bool:
+        """Return whether a courier's last few batches had no usable fix. The courier is told when this happens."""
+        return self.intake.ignored_batches[number] >= NOTICE_AFTER
 
     def clocks_to_log(self) -> list[Command]:
         """Return the commands that record updated device clock estimates in the log."""

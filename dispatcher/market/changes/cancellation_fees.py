@@ -4,21 +4,27 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from dispatcher.core.times import timestamp_us
+from dispatcher.core.reasons import Value, build_reason
+from dispatcher.core.times import SECOND, timestamp_us
 from dispatcher.ledger import journal
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import FIRST, expected_us
+from dispatcher.market.job_model.stops import FIRST, NEVER, deadline_us, expected_us
+from dispatcher.market.payments.evidence import confirm_arrival
+from dispatcher.market.payments.odometer import Odometer
 from dispatcher.market.payments.waiting import get_pickup_wait_tariff
 from dispatcher.market.reservations.decide import is_late
 from dispatcher.market.shared.client_limits import limit_free_cancellations
 from dispatcher.market.state.market import MarketState
-from dispatcher.market.travel.live_etas import came_no_nearer, estimate_pickup_delay_us
+from dispatcher.market.travel.live_etas import came_no_nearer, estimate_pickup_delay_us, measure_unseen_us
 from dispatcher.pricing import cancellation
 from dispatcher.pricing.floors import explain_top_up
 from dispatcher.pricing.prices import build_waiting_line
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
+
+# A client who has seen no new position for longer than this during the approach cancels for free.
+MAX_UNSEEN_US = 300 * SECOND
 
 
 def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> cancellation.Finding:
@@ -30,14 +36,34 @@ def judge_cancellation(state: MarketState, job: job_pb.Job, now_us: int) -> canc
     plan = state.couriers[job.courier_id].plan if job.state in lifecycle.HELD else ()
     pickup_eta_us = expected_us(job, FIRST, plan) or None
     booked_us = state.patience[job.job_id].until_us if job.is_booking else None
-    if booked_us is None and job.kind == types_pb.JOB_KIND_RIDE and job.HasField("promise_time"):
-        booked_us = timestamp_us(job.promise_time)  # riders need not wait for a pickup past their promised arrival time
+    # Riders need not wait for a pickup past the arrival time that we promised. Their own deadline is not our promise.
+    is_promised = job.HasField("promise_time") and deadline_us(job) == NEVER
+    if booked_us is None and job.kind == types_pb.JOB_KIND_RIDE and is_promised:
+        booked_us = timestamp_us(job.promise_time)
 
     delay_us = estimate_pickup_delay_us(state, job, now_us)
-    finding = cancellation.judge_client_cancellation(job, pickup_eta_us, policy.jobs, now_us, booked_us, delay_us)
-    finding = limit_free_cancellations(state, job, finding, now_us)
-    is_unpaid = came_no_nearer(state, job, delay_us, now_us) and not state.is_hourly(job.courier_id)
-    return replace(finding, came_no_nearer=is_unpaid)
+    confirmed_job = confirm_arrival(state, job, now_us)
+
+    def judge(judged_job: job_pb.Job) -> cancellation.Finding:
+        return cancellation.judge_client_cancellation(
+            judged_job, pickup_eta_us, policy.jobs, now_us, booked_us, delay_us
+        )
+
+    if confirmed_job.state != job.state:
+        claimed = limit_free_cancellations(state, job, judge(job), now_us)
+        return cancellation.waive_fee(judge(confirmed_job)) if claimed.fault == job_pb.FAULT_CLIENT else claimed
+
+    finding = limit_free_cancellations(state, job, judge(confirmed_job), now_us)
+    unseen_us = measure_unseen_us(state, job, now_us)
+    if finding.fault == job_pb.FAULT_CLIENT and unseen_us > MAX_UNSEEN_US:
+        why = build_reason(types_pb.REASON_CODE_COURIER_NOT_SEEN, Value(duration_us=unseen_us))
+        finding = cancellation.Finding(job_pb.FAULT_PLATFORM, why)
+
+    if state.is_hourly(job.courier_id) or not came_no_nearer(state, job, delay_us, now_us):
+        return finding
+    is_seen = unseen_us < min(MAX_UNSEEN_US, now_us - timestamp_us(job.assign_time))
+    is_unpaid = is_seen and not Odometer(state, job.courier_id, now_us).has_moved(job)
+    return replace(finding, came_no_nearer=True, is_unpaid=is_unpaid)
 
 
 def build_cancellation_postings(

@@ -24,6 +24,7 @@ from dispatcher.market.job_model.stops import NEVER
 from dispatcher.market.rounds.bookings import PLAN_HORIZON_US, has_plan_changed
 from dispatcher.market.rounds.obstacles import find_obstacles
 from dispatcher.market.rounds.problem import Round
+from dispatcher.market.shared.queue_rules import skip_absent_couriers
 from dispatcher.market.state.deadlines import Due
 from dispatcher.market.state.positions import PositionDelta
 from dispatcher.market.state.quarantine import NO_QUARANTINE, OnFailure, QuarantinedItems
@@ -350,6 +351,8 @@ class Scheduler:
             return None
 
         self._obstacles = None
+        if self._market.state.zone_queues.zone_of:
+            quarantined = skip_absent_couriers(self._market.state, delta, quarantined)
         return self._market.open_round(delta, now_us, quarantined)
 
     def settle_round(

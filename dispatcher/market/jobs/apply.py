@@ -246,6 +246,7 @@ def courier_arrived(state: MarketState, event: Event) -> None:
     job = get_job_for_update(state, body.job_id, event)
     job.state = lifecycle.AT_PICKUP
     job.stops[FIRST].arrive_time.CopyFrom(occurred_time(body, event.time))
+    job.stops[FIRST].is_arrival_confirmed = body.is_confirmed
     _arrive(state, event, job, state.visits[body.job_id][FIRST], body)
 
 

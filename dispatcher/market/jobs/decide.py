@@ -294,6 +294,7 @@ def draft_cancellation(
             why=finding.why,
             courier_id=job.courier_id if has_courier else "",
             came_no_nearer=finding.came_no_nearer,
+            is_fee_waived=finding.is_fee_waived,
             policy_version=policy.version,
         )
     )

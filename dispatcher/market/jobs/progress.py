@@ -61,6 +61,7 @@ from dispatcher.market.jobs.reports import (
     is_seen_at,
     keep_late_report,
 )
+from dispatcher.market.payments.evidence import confirm_arrival, measure_pickup_absence_us
 from dispatcher.market.payments.odometer import build_reach, get_trail
 from dispatcher.market.payments.tips_and_expenses import draft_cash_tip
 from dispatcher.market.payments.waiting import compute_paid_wait_us, get_client_wait_start_us, get_pickup_wait_tariff
@@ -70,9 +71,10 @@ from dispatcher.market.shared.plausibility import find_implausible_facts, find_i
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
+from dispatcher.market.travel.whereabouts import is_ride_pickup, measure_absence_us
 from dispatcher.policy.defaults import LATE_REPORT_US
 from dispatcher.pricing import floors
-from dispatcher.pricing.cancellation import find_cancellation_row, judge_no_show
+from dispatcher.pricing.cancellation import find_terms, judge_no_show, waive_fee
 from dispatcher.pricing.prices import METER, Waiting, add_waiting, build_waiting_line
 from geo.positions.presence import Sightings, find_first_possible_us
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -280,17 +282,22 @@ def draft_step(
         return
 
     next_state(job, step)
+    is_vouched = any(event.HasField("operator_acted") for event in drafts.events)
     if step is Step.ARRIVE:
         arrived = drafts.add().courier_arrived
         arrived.job_id = job.job_id
         arrived.courier_id = job.courier_id
+        if state.phones is not None and is_ride_pickup(job, FIRST):
+            trail = get_trail(state, job.courier_id)
+            arrived.is_confirmed = is_vouched or not measure_absence_us(state, job, FIRST, trail, at_us, at_us + 1)
     elif step is Step.PICK_UP:
         picked_up = drafts.add().job_picked_up
         picked_up.job_id = job.job_id
         picked_up.courier_id = job.courier_id
-        fill_waiting(picked_up, state, job, report.stop, report.visit, waited_until_us)
+        absent_us = 0 if is_vouched else measure_pickup_absence_us(state, job, at_us, get_client_wait_start_us(job))
+        fill_waiting(picked_up, state, job, report.stop, report.visit, waited_until_us, absent_us)
     elif step is Step.NO_SHOW:
-        cancelled = drafts.add(job_cancelled=_build_no_show(state, job, progress.reason, at_us))
+        cancelled = drafts.add(job_cancelled=_build_no_show(state, job, progress.reason, at_us, is_vouched=is_vouched))
         cancelled.job_cancelled.decision_id = drafts.new_id("cancellation", cancelled)
     elif step is Step.REACH_DROPOFF:
         _draft_report(job, report, drafts)
@@ -330,13 +337,20 @@ def _draft_return(state: MarketState, job: job_pb.Job, drafts: Drafts) -> events
 
 
 def fill_waiting(
-    event: Waiting, state: MarketState, job: job_pb.Job, stop: job_pb.JobStop, visit: Visit, ended_us: int
+    event: Waiting,
+    state: MarketState,
+    job: job_pb.Job,
+    stop: job_pb.JobStop,
+    visit: Visit,
+    ended_us: int,
+    absent_us: int = 0,
 ) -> bool:
     """Set the event's fare and pay lines for waiting at a stop, and return whether either is non-zero.
 
     Waiting starts at the reported arrival and excludes time already covered by the tariff's per-minute rate. Clients
-    are never charged before their window opens, for errors in the estimated ready time, or at a handover. If the
-    courier waits for several pickups at once, the platform pays for each minute only once.
+    are never charged before their window opens, for errors in the estimated ready time, at a handover, or for the
+    ``absent_us`` that a driver was elsewhere. If the courier waits for several pickups at once, the platform pays for
+    each minute only once.
     """
     arrived_us = timestamp_us(stop.arrive_time)
     if not 0 < arrived_us < ended_us:
@@ -347,7 +361,7 @@ def fill_waiting(
     policy = state.get_job_policy(job)
     is_handover = stop.purpose == HANDOVER
     if visit.rank == FIRST:
-        opens_us = max(arrived_us, get_client_wait_start_us(job))
+        opens_us = max(arrived_us, get_client_wait_start_us(job)) + absent_us
         pay_tariff = get_pickup_wait_tariff(state, job)
     else:
         opens_us = max(arrived_us, visit.after_us)
@@ -420,8 +434,13 @@ def _get_no_show_start_us(job: job_pb.Job) -> int:
     return max(timestamp_us(job.stops[FIRST].arrive_time), ready_us(job), get_client_wait_start_us(job))
 
 
-def _build_no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int) -> events_pb.JobCancelled:
-    """Build the cancellation event for a no-show. Raise WrongState if it is too early or the policy has no rule."""
+def _build_no_show(
+    state: MarketState, job: job_pb.Job, reason: str, at_us: int, *, is_vouched: bool
+) -> events_pb.JobCancelled:
+    """Build the cancellation event for a no-show. Raise WrongState if it is too early or the policy has no rule.
+
+    A rider pays only if GPS shows the driver at the pickup for the required time, or if an operator vouches for it.
+    """
     policy = state.get_job_policy(job)
     if not policy.jobs.HasField("no_show_after"):
         text = "this market's policy has no rule for no-shows"
@@ -435,7 +454,12 @@ def _build_no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int)
 
     booked_us = state.patience[job.job_id].until_us if job.is_booking else None
     finding = judge_no_show(job, waited_us, policy.jobs, at_us, booked_us)
-    row = find_cancellation_row(policy.cancellations, job, job_pb.ACTOR_COURIER, finding.fault)
+    if finding.fault == job_pb.FAULT_CLIENT and not is_vouched:
+        finding = judge_no_show(confirm_arrival(state, job, at_us), waited_us, policy.jobs, at_us, booked_us)
+        if measure_pickup_absence_us(state, job, at_us, _get_no_show_start_us(job)) > -remaining_us:
+            finding = waive_fee(finding)
+
+    row = find_terms(policy.cancellations, job, job_pb.ACTOR_COURIER, finding)
     return events_pb.JobCancelled(
         job_id=job.job_id,
         by=job_pb.ACTOR_COURIER,
@@ -444,6 +468,7 @@ def _build_no_show(state: MarketState, job: job_pb.Job, reason: str, at_us: int)
         fault=finding.fault,
         why=finding.why,
         courier_id=job.courier_id,
+        is_fee_waived=finding.is_fee_waived,
         policy_version=policy.version,
     )
 

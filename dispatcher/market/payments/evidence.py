@@ -12,13 +12,21 @@ from itertools import pairwise
 import numpy as np
 
 from dispatcher.core.messages import copy_message
-from dispatcher.core.times import SECOND, duration, duration_us, timestamp, timestamp_us
+from dispatcher.core.times import SECOND, duration, duration_us, set_time, timestamp, timestamp_us
+from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.loads import compute_kept_us, extract_courier_part
 from dispatcher.market.job_model.stops import FIRST, get_route, was_reached
-from dispatcher.market.payments.odometer import JITTER_M, TRAIL_GAP_US, Odometer, build_reach
+from dispatcher.market.payments.odometer import JITTER_M, Odometer, build_reach, get_trail
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import Phones, area_cells
 from dispatcher.market.travel.roads import courier_legs_us
+from dispatcher.market.travel.whereabouts import (
+    STOP_DISTANCE_M,
+    TRAIL_GAP_US,
+    get_stop_distance_m,
+    is_ride_pickup,
+    measure_absence_us,
+)
 from dispatcher.pricing.floors import TIME_ONLINE
 from geo.units import Bools, Floats, Ints, Point, from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
@@ -27,13 +35,11 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from matching.loads import has_room
 
-# A GPS fix within this many metres of a stop counts as being there, unless the policy sets its own plausibility limits.
-AT_STOP_M = 500.0
 # The shortest leg that GPS fixes can verify, in metres.
 MIN_LEG_M = 300.0
 # The assumed distance to a stop when there is no GPS fix, in metres. It is longer than any trip.
 UNKNOWN_M = 2e7
-# A leg counts as complete once the remaining distance is within both this fraction of its length and AT_STOP_M.
+# A leg counts as complete once the remaining distance is within this fraction of its length and STOP_DISTANCE_M.
 LEG_TOLERANCE = 0.25
 # A job's duration is plausible up to SLOW_FACTOR times the expected duration, plus SLOW_US.
 SLOW_FACTOR = 2
@@ -61,8 +67,7 @@ class JobTrail:
         self._now_us = now_us
 
         self._reach = build_reach(state.policy)
-        bounds = state.job_rules.plausibility
-        self._at_stop_m = AT_STOP_M if bounds is None else bounds.stop_distance_metres
+        self._at_stop_m = get_stop_distance_m(state)
         self._points = [visit.point for visit in state.visits[job.job_id]]
         self._picked_up_us = timestamp_us(job.stops[FIRST].end_time)
         self._last_stop = len(self._points) - 1
@@ -93,17 +98,8 @@ class JobTrail:
         record.time.CopyFrom(timestamp(at_us))
 
     def absent_us(self, stop: int, from_us: int, until_us: int) -> int:
-        """Return how long the courier was away from a stop in an interval, or the whole interval if there is no fix."""
-        times_us, metres = self._measure_distances(stop, from_us)
-        if not times_us.size:
-            return until_us - from_us
-
-        is_away = metres > self._at_stop_m
-        # Each fix applies until the next one. The first fix also covers the time before it.
-        begins = np.r_[from_us, times_us[1:]]
-        ends = np.r_[times_us[1:] - np.where(is_away[1:], 0, TRAIL_GAP_US), until_us]
-        lengths = np.minimum(ends, until_us) - np.maximum(begins, from_us)
-        return int(lengths[is_away].clip(0).sum())
+        """Return for how much of an interval the fixes do not show the courier at a stop."""
+        return measure_absence_us(self._state, self.job, stop, self._odometer.sightings, from_us, until_us)
 
     def assess(self, *, is_abandoned: bool = False) -> Finding:
         """Return how much of the job's work so far the evidence supports.
@@ -220,7 +216,7 @@ class JobTrail:
             if end:
                 remaining_m -= min(self._onward_m(times_us, metres, end), approach_m)
 
-            if remaining_m <= min(LEG_TOLERANCE * leg_m, AT_STOP_M):
+            if remaining_m <= min(LEG_TOLERANCE * leg_m, STOP_DISTANCE_M):
                 driven_m += leg_m
             else:
                 # Round down, because the client sees the pay, which must not reveal where the courier is.
@@ -270,6 +266,41 @@ def _find_arrival(metres: Floats, at_stop_m: float) -> int:
     has_arrived = np.logical_or.accumulate(is_there)
     has_left = np.logical_or.accumulate(has_arrived & ~is_there)
     return int(np.where(has_left, np.inf, metres).argmin())
+
+
+# --- Ride pickups
+
+
+def measure_pickup_absence_us(state: MarketState, job: job_pb.Job, until_us: int, from_us: int = 0) -> int:
+    """Return for how long GPS does not show a ride's driver at the pickup, since ``from_us`` or their reported arrival.
+
+    The result is 0 for other jobs, and in a market without phones.
+    """
+    arrived_us = timestamp_us(job.stops[FIRST].arrive_time)
+    if state.phones is None or not arrived_us or not is_ride_pickup(job, FIRST):
+        return 0
+
+    from_us = max(from_us, arrived_us)
+    return measure_absence_us(state, job, FIRST, get_trail(state, job.courier_id), from_us, max(until_us, from_us))
+
+
+def confirm_arrival(state: MarketState, job: job_pb.Job, now_us: int) -> job_pb.Job:
+    """Return the job with its arrival at the pickup as far as GPS supports it, for judging fault.
+
+    The arrival is later by the time that the driver was absent. If that is most of the wait, they have not arrived.
+    """
+    arrived_us = timestamp_us(job.stops[FIRST].arrive_time)
+    until_us = max(now_us, arrived_us + 1)
+    absent_us = measure_pickup_absence_us(state, job, until_us)
+    if not absent_us:
+        return job
+
+    job = copy_message(job)
+    set_time(job.stops[FIRST].arrive_time, arrived_us + absent_us)
+    if 2 * absent_us > until_us - arrived_us:
+        job.state = lifecycle.ASSIGNED
+        job.stops[FIRST].ClearField("arrive_time")
+    return job
 
 
 # --- Time online

@@ -21,6 +21,7 @@ from dispatcher.market.job_model.schedule import get_priced_legs
 from dispatcher.market.job_model.stops import get_route
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.travel.plans import route_metres
+from dispatcher.market.travel.whereabouts import TRAIL_GAP_US
 from dispatcher.pricing.tariffs import (
     BASIS_POINTS,
     PARCELS,
@@ -41,8 +42,6 @@ from gig.v1 import types_pb2 as types_pb
 
 # Movement of less than this many metres could be GPS jitter from a stationary phone.
 JITTER_M = 200
-# The approximate interval between the fixes kept in the trail. Fixes newer than this may still be replaced.
-TRAIL_GAP_US = 150 * SECOND
 # Each fix accounts for the time until the next one, up to this limit.
 MAX_GAP_US = 600 * SECOND
 # How often the reading advances while the phone is stationary. It has to advance because the trail drops old fixes.

@@ -27,10 +27,11 @@ from dispatcher.market.job_model.stops import (
 )
 from dispatcher.market.payments.evidence import Finding, JobTrail, time_away_us
 from dispatcher.market.payments.holds import Hold, draft_hold
-from dispatcher.market.payments.odometer import TRAIL_GAP_US, Odometer
+from dispatcher.market.payments.odometer import Odometer
 from dispatcher.market.payments.wages import drop_job_pay
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.travel.whereabouts import TRAIL_GAP_US, is_ride_pickup
 from dispatcher.pricing import floors
 from dispatcher.pricing.prices import METER, TOP_UP, Waiting, compute_pay_share, count_follow_up
 from dispatcher.pricing.tariffs import BASIS_POINTS, MAX_SUM, div_round_half_up
@@ -231,7 +232,8 @@ def _check_waiting(state: MarketState, trail: JobTrail, body: Waiting, stop: int
     absent_us = trail.absent_us(stop, timestamp_us(get_route(job)[stop].arrive_time), at_us)
 
     record.absent.CopyFrom(duration(duration_us(record.absent) + absent_us))
-    record.absent_fare_minor_units += _price_absence(body.fare_waiting, state.fare_tariff(job), absent_us)
+    if not is_ride_pickup(job, stop):  # a rider was never charged for that time
+        record.absent_fare_minor_units += _price_absence(body.fare_waiting, state.fare_tariff(job), absent_us)
     record.absent_pay_minor_units += _price_absence(body.pay_waiting, state.pay_tariff(job), absent_us)
 
 
@@ -271,6 +273,8 @@ def _settle_job(
 
     bill = _Bill.from_event(job, body)
     at_us = occurred_us(body, now_us)
+    # HOLD_TOLERANCE is for gaps in GPS data. It must not make a false arrival at a ride's pickup worth a little.
+    was_absent = is_ride_pickup(job, FIRST) and trail.record.absent_pay_minor_units > 0
     if isinstance(body, events_pb.JobCancelled):
         _check_fee(bill, trail, body, at_us, by_operator=by_operator)
     else:
@@ -290,7 +294,7 @@ def _settle_job(
         bill.hold = Hold(job.courier_id, job, pay=expenses, charges=expenses, facts=[*finding.facts])
 
     held_amount = max(_sum_lines(bill.hold.pay), _sum_lines(bill.hold.charges))
-    if held_amount <= HOLD_TOLERANCE * finding.share * _sum_lines(bill.pay):
+    if held_amount <= HOLD_TOLERANCE * finding.share * _sum_lines(bill.pay) and not was_absent:
         bill = _Bill.from_event(job, body)  # hold nothing
 
     _check_final_fare(bill, job, finding, cash_fare)
@@ -301,7 +305,9 @@ def _settle_job(
 
 def _settle_postponement(state: MarketState, body: events_pb.JobReleased, odometer: Odometer, now_us: int) -> Hold:
     """Return the amounts to hold for a postponed job, treating it as if the client had cancelled it."""
-    cancelled = events_pb.JobCancelled(job_id=body.job_id, by=job_pb.ACTOR_CLIENT, postings=body.postings)
+    cancelled = events_pb.JobCancelled(
+        job_id=body.job_id, by=job_pb.ACTOR_CLIENT, postings=body.postings, came_no_nearer=body.came_no_nearer
+    )
     hold = _settle_job(state, cancelled, odometer, now_us, 0, by_operator=False)
     body.unproven_basis_points = cancelled.unproven_basis_points
     body.odometer.CopyFrom(cancelled.odometer)
@@ -346,17 +352,21 @@ def _check_odometer(bill: _Bill, odometer: Odometer, job: job_pb.Job, vouched_pa
 
 
 def _check_fee(bill: _Bill, trail: JobTrail, body: events_pb.JobCancelled, at_us: int, *, by_operator: bool) -> None:
-    """Hold a cancellation's fee or waiting pay if GPS data does not confirm that the courier waited at the pickup."""
+    """Hold a cancellation's fee or waiting pay unless GPS data shows the courier heading for the pickup or there."""
+    if body.came_no_nearer and bill.withhold(pay=MAX_SUM, charge=0):
+        _add_fact(bill.hold, transparency_pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS, 0)
+
     arrived_us = timestamp_us(trail.job.stops[FIRST].arrive_time)
     if not arrived_us:
         return
 
     waited_us = at_us - arrived_us
     absent_us = trail.absent_us(FIRST, arrived_us, at_us)
-    if 2 * absent_us <= waited_us:  # the courier was there for at least half of the wait
+    if 2 * absent_us <= waited_us and not body.is_fee_waived:  # the courier was there for at least half of the wait
         return
 
-    if body.by == job_pb.ACTOR_COURIER or (not by_operator and absent_us == waited_us):
+    is_false_arrival = absent_us == waited_us or is_ride_pickup(trail.job, FIRST)
+    if body.by == job_pb.ACTOR_COURIER or (is_false_arrival and not by_operator):
         is_held = bill.withhold(pay=MAX_SUM, charge=MAX_SUM)
     else:
         is_held = bill.withhold(pay=MAX_SUM, charge=0, kind=WAITING)

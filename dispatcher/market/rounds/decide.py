@@ -88,6 +88,9 @@ def open_round(
             return None
 
     problem = build_problem(state, numbers, sharing, positions, now_us, queue)
+    if skipped_numbers := [*quarantined.off_rank, *quarantined.unlocated]:
+        queue_zone = np.where(np.isin(numbers, skipped_numbers), MISSING, problem.couriers.queue_zone)
+        problem = replace(problem, couriers=replace(problem.couriers, queue_zone=queue_zone))
     if bookings is not None:
         problem = replace(problem, bookings=bookings)
     if state.policy.matching.HasField("adaptive_reach"):
@@ -384,6 +387,8 @@ def _build_round_event(
         unmatched_gates=unmatched_counts,
         set_aside_job_ids=sorted(round_.quarantined.jobs),
         set_aside_numbers=sorted(round_.quarantined.couriers),
+        off_rank_numbers=sorted(round_.quarantined.off_rank),
+        unlocated_numbers=sorted(round_.quarantined.unlocated),
         stale_number_deltas=encode_deltas(np.array(stale_numbers, np.int64)) if stale_numbers else (),
         unfilled=unfilled,
         truncated_job_ids=[round_.job_ids[job] for job in assignment.candidates.truncated.tolist()],

@@ -1,21 +1,29 @@
-"""Decide when couriers join or leave a zone's queue, are sent to the back, or regain their place."""
+"""Decide when couriers join or leave a zone's queue, are sent to the back, regain their place or miss a turn."""
 
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 
 from dispatcher.core import commands
 from dispatcher.core.times import timestamp, timestamp_us
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
+from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.state.quarantine import QuarantinedItems
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.state.zone_queue import QueuePlace, ZoneQueue
+from dispatcher.market.travel.whereabouts import Area, Whereabouts, locate
 from dispatcher.policy.defaults import QUEUE_RETURN_US
+from geo.units import from_e7_array
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
+from matching.problem import MISSING
 
+# A queued courier gets their turn up to this far outside the zone, to allow for GPS drift.
+QUEUE_MARGIN_M = 200.0
 # The courier keeps their place in the queue if a job ends before pickup with one of these faults.
 _FAULTS_OF_OTHERS = (job_pb.FAULT_NOBODY, job_pb.FAULT_CLIENT, job_pb.FAULT_PLATFORM)
 
@@ -57,6 +65,26 @@ def _find_demotion_reason(policy: policy_pb.QueuePolicy, place: QueuePlace) -> s
     if policy.declines and place.declines >= policy.declines:
         return "declined"
     return ""
+
+
+def skip_absent_couriers(state: MarketState, positions: PositionDelta, items: QuarantinedItems) -> QuarantinedItems:
+    """Add the queued couriers who miss their turn in a round, because they are not at a zone where a job waits."""
+    skipped: dict[Whereabouts, set[int]] = {whereabouts: set() for whereabouts in Whereabouts}
+    latitudes, longitudes = map(from_e7_array, state.columns.positions_with(positions))
+
+    for zone_index in {row.queue_zone for row in state.queue.values()} - {MISSING}:
+        name = state.zones.queue_names[zone_index]
+        area = Area(state.zones.build_queue_ruler(name), QUEUE_MARGIN_M)
+        for courier_id in state.zone_queues.by_zone.get(name, ()):
+            number = state.courier_index[courier_id]
+            # A fix that is too old keeps the courier out of the whole round.
+            fix = commands.PositionUpdate(latitudes.item(number), longitudes.item(number), 0)
+            is_doubted = state.phones is not None and state.phones.has_only_unusable_fixes(number)
+            skipped[locate(fix, area, is_doubted=is_doubted)].add(number)
+
+    return replace(
+        items, off_rank=frozenset(skipped[Whereabouts.AWAY]), unlocated=frozenset(skipped[Whereabouts.UNKNOWN])
+    )
 
 
 def leave_zone_queues(state: MarketState, courier_id: str, reason: str, drafts: Drafts) -> None:

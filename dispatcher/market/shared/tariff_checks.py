@@ -1,14 +1,18 @@
-"""Ensure that the tariffs used for new jobs refer only to zones that exist."""
+"""Ensure that the tariffs used for new jobs refer only to zones that exist, and that each zone price can apply."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from functools import cache
+from typing import Any
+
+import shapely
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.ids import PSEUDONYM
 from dispatcher.market.state.market import MarketState
 from geo.zones.zone_set import ZoneSet
-from gig.v1.policy_pb2 import Policy, Tariff
+from gig.v1.policy_pb2 import Policy, Tariff, ZonePrice
 
 
 def check_tariff_zones(tariffs: Iterable[Tariff], zones: ZoneSet, field: str) -> None:
@@ -29,6 +33,35 @@ def check_priced_zones_stay(state: MarketState, zones: ZoneSet) -> None:
         for _, name in _find_unknown_zones(tariffs, zones):
             text = f"{owner} has a price for the zone {name!r}: keep the zone, or remove the price first"
             raise InvalidField("geojson", text, "ZONE_HAS_PRICE")
+
+
+def describe_hidden_zone_prices(policy: Policy, zones: ZoneSet) -> list[str]:
+    """Return a warning for each zone price that never applies, because an earlier row matches all of its trips."""
+
+    @cache
+    def get_shape(name: str) -> Any:
+        return shapely.union_all([zone.polygon for zone in zones.zones if zone.name == name])
+
+    @cache
+    def covers(outer: str, inner: str) -> bool:
+        return not outer or bool(inner and get_shape(outer).covers(get_shape(inner)))
+
+    warnings = []
+    for field, tariffs in ("fares", policy.fares), ("pays", policy.pays):
+        for tariff_index, tariff in enumerate(tariffs):
+            for index, row in enumerate(tariff.zone_prices):
+                for earlier in tariff.zone_prices[:index]:
+                    if covers(earlier.from_zone, row.from_zone) and covers(earlier.to_zone, row.to_zone):
+                        warnings.append(
+                            f"{field}[{tariff_index}].zone_prices[{index}]: the price {_name_row(row)} never applies, "
+                            f"because the price {_name_row(earlier)} comes first. List the smaller zone first."
+                        )
+                        break
+    return warnings
+
+
+def _name_row(row: ZonePrice) -> str:
+    return f"from {row.from_zone or 'anywhere'} to {row.to_zone or 'anywhere'}"
 
 
 def _iter_current_tariffs(state: MarketState) -> Iterator[tuple[str, Iterable[Tariff]]]:

@@ -65,6 +65,7 @@ class Phones:
         positions_e7: Returns the latest latitudes and longitudes for an array of courier numbers.
         seen: Returns the latest timestamped position for a courier ID, or None if there is none.
         rough_fixes: The latest GPS fix that is too inaccurate for dispatch but counts for pay, by courier number.
+        has_only_unusable_fixes: Returns whether the phone with a courier number sends only unusable fixes.
         away: The shift's start time and the time spent away during it, in microseconds, by courier number.
         counted_until_us: The market time up to which ``away`` has been counted.
     """
@@ -73,6 +74,7 @@ class Phones:
     positions_e7: Callable[[Ints], tuple[Ints, Ints]]
     seen: Callable[[str], PositionUpdate | None]
     rough_fixes: dict[int, PositionUpdate] = field(default_factory=dict)
+    has_only_unusable_fixes: Callable[[int], bool] = lambda _number: False
     away: dict[int, tuple[int, int]] = field(default_factory=dict)
     counted_until_us: int = 0
 

@@ -23,18 +23,28 @@ class QuarantinedItems:
         deadlines: The (kind, subject ID) of each deadline.
         stale: The numbers of couriers who are also excluded, because their last position is too old. They do not count
             as quarantined items.
+        off_rank, unlocated: The numbers of queued couriers who take part, but miss their turn in the queue because they
+            are away from its zone or send only unusable fixes.
     """
 
     jobs: frozenset[str] = frozenset()
     couriers: frozenset[int] = frozenset()
     deadlines: frozenset[tuple[Due, str]] = frozenset()
     stale: frozenset[int] = frozenset()
+    off_rank: frozenset[int] = frozenset()
+    unlocated: frozenset[int] = frozenset()
 
     @classmethod
     def from_round(cls, body: events_pb.RoundSettled) -> QuarantinedItems:
         """Return the items that a logged round excluded."""
         stale = np.cumsum(np.array(body.stale_number_deltas, np.int64)).tolist()
-        return cls(frozenset(body.set_aside_job_ids), frozenset(body.set_aside_numbers), stale=frozenset(stale))
+        return cls(
+            jobs=frozenset(body.set_aside_job_ids),
+            couriers=frozenset(body.set_aside_numbers),
+            stale=frozenset(stale),
+            off_rank=frozenset(body.off_rank_numbers),
+            unlocated=frozenset(body.unlocated_numbers),
+        )
 
     def __bool__(self) -> bool:
         return bool(self.jobs or self.couriers or self.deadlines)

@@ -12,11 +12,13 @@ from math import ceil, isnan
 from typing import NamedTuple
 
 from dispatcher.core.commands import PositionUpdate
+from dispatcher.core.times import timestamp_us
 from dispatcher.market.job_model import lifecycle
-from dispatcher.market.job_model.stops import get_dropoff, get_route, to_point
+from dispatcher.market.job_model.stops import FIRST, get_dropoff, get_route, open_stops, to_point
 from dispatcher.market.state.couriers import NOWHERE, START_DECIMALS
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.positions import PositionDelta
+from dispatcher.market.travel.whereabouts import TRAIL_GAP_US, build_stop_area, is_at_door
 from dispatcher.policy.defaults import home_m
 from geo.travel.models import scalar_great_circle_m
 from geo.units import E7, Point, Whole, round_to_grid_e7, to_e7
@@ -50,6 +52,7 @@ def disclose_position(
     """Return a courier's position, rounded to the precision that a job's client is allowed to see.
 
     The position is coarse near the courier's home, and near their previous stop unless it belongs to this job.
+    A courier who has come to the client's own stop is shown at that stop instead.
 
     Args:
         state: The market state.
@@ -66,8 +69,40 @@ def disclose_position(
     is_near_other_stop = not is_own_stop and scalar_great_circle_m(*last_stop, *here) < LEFT_STOP_M
     is_coarse = not is_next or is_near_other_stop or is_near_home(state, courier_id, here)
 
+    if is_coarse and is_next and (door := _find_reached_door(state, courier_id, job_id, here)):
+        area = build_stop_area(state, door, is_door=True)
+        return DisclosedPosition(door, ceil(area.radius_m + area.max_allowance_m), is_coarse=True)
+
     decimals = COARSE_DECIMALS if is_coarse else DECIMALS
     return DisclosedPosition(_round_point(to_e7(here[0]), to_e7(here[1]), decimals), _error_m(decimals), is_coarse)
+
+
+def _find_reached_door(state: MarketState, courier_id: str, job_id: str, here: Point) -> Point | None:
+    """Return the job's next stop if the courier is there, and has either reported arriving or driven there.
+
+    Being near is not enough, or a client could search for a parked courier's home by placing orders.
+    """
+    job = state.jobs[job_id]
+    if job.state not in lifecycle.HELD:
+        return None
+
+    stop = open_stops(job)[FIRST]
+    door = to_point(stop.place.position)
+    if not is_at_door(state, courier_id, door, here):
+        return None
+    return door if stop.HasField("arrive_time") or _has_driven(state, job, here) else None
+
+
+def _has_driven(state: MarketState, job: job_pb.Job, here: Point) -> bool:
+    """Return whether a courier is at least LEFT_STOP_M from their last stop, or from where they accepted the job."""
+    starts = [state.clocks[job.courier_id].position]
+    if state.phones is not None and job.state == lifecycle.ASSIGNED:
+        # The logged position may be from before the courier locked their phone and went home.
+        trail = state.phones.trail(job.courier_id).without_rough()
+        recent = trail.since(timestamp_us(job.assign_time) - TRAIL_GAP_US)
+        if recent.times_us.size < trail.times_us.size:
+            starts += zip(recent.latitudes[:1], recent.longitudes[:1], strict=True)
+    return all(scalar_great_circle_m(*start, *here) >= LEFT_STOP_M for start in starts)
 
 
 def disclose_to_client(state: MarketState, job: job_pb.Job, update: PositionUpdate | None) -> PositionUpdate | None:

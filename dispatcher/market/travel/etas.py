@@ -46,6 +46,7 @@ def compute_etas_us(
     now_us: int,
     *,
     there_us: int = 0,
+    is_away: bool = False,
 ) -> list[int]:
     """Return each stop's ETA in market time (microseconds), assuming that the courier is given no more jobs.
 
@@ -57,6 +58,7 @@ def compute_etas_us(
         leaves_us: When the courier starts the first leg.
         now_us: The current market time.
         there_us: When the courier reached the first stop according to GPS, or 0. Used if no arrival was reported.
+        is_away: Whether GPS contradicts the reported arrival at the first stop.
     """
     visits = [estimate_visit(state, visit, now_us, ends_plan=visit is stops[LAST]) for visit in stops]
     for index in range(1, len(stops)):  # consecutive parcel stops at one address share one setup time
@@ -67,7 +69,7 @@ def compute_etas_us(
     legs = [_estimate_leg_us(state, leg_us, traffic_factor) if leg_us else 0 for leg_us in legs_us]
 
     arrived_us = 0
-    if stops:
+    if stops and not is_away:
         arrived_us = plans.arrived_us(state, stops[0].key) or there_us
     if arrived_us:
         # Time already spent at the stop counts towards its service time.

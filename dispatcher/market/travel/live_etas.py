@@ -23,6 +23,7 @@ from dispatcher.market.travel.etas import (
     eta_to_timestamp,
 )
 from dispatcher.market.travel.speeds import get_nominal_pace, get_travel_model
+from dispatcher.market.travel.whereabouts import is_at_door, is_ride_pickup
 from geo.positions.presence import Sightings
 from geo.travel.models import great_circle_m, scalar_great_circle_m
 from geo.units import Floats, Point
@@ -50,6 +51,7 @@ class View:
         stops: The courier's plan.
         passed: How many of these stops the courier has already passed.
         there_us: When the courier reached the next stop, if reporting that stop is optional; otherwise 0.
+        is_away: Whether the driver has reported arriving at a ride's pickup, but is somewhere else.
         as_planned: Whether this is an operator's view, with the exact position and no allowance for later jobs.
     """
 
@@ -59,6 +61,7 @@ class View:
     stops: list[StopKey]
     passed: int
     there_us: int
+    is_away: bool
     as_planned: bool
 
 
@@ -89,6 +92,9 @@ def build_view(
         is_next = bool(stops) and stops[passed].job_id == job.job_id
         position = disclose_position(state, job.courier_id, job.job_id, here, is_next=is_next)
 
+    pickup = job.stops[FIRST]
+    is_settled = pickup.is_arrival_confirmed and seen_us <= timestamp_us(pickup.arrive_time)
+    is_in_doubt = job.state == lifecycle.AT_PICKUP and is_ride_pickup(job, FIRST) and not is_settled
     return View(
         job=job,
         position=position,
@@ -96,6 +102,7 @@ def build_view(
         stops=stops,
         passed=passed,
         there_us=there_us,
+        is_away=is_in_doubt and not is_at_door(state, job.courier_id, state.visits[job.job_id][FIRST].point, here),
         as_planned=as_planned,
     )
 
@@ -107,7 +114,9 @@ def compute_live_etas_us(state: MarketState, view: View, legs_us: list[int], now
     start_us = compute_departure_us(state, driver, view.seen_us)
     visits = list(map(state.visit, view.stops[view.passed :]))
     all_times_us = [now_us] * view.passed
-    all_times_us += compute_etas_us(state, driver.courier_id, visits, legs_us, start_us, now_us, there_us=view.there_us)
+    all_times_us += compute_etas_us(
+        state, driver.courier_id, visits, legs_us, start_us, now_us, there_us=view.there_us, is_away=view.is_away
+    )
 
     times_us = {stop: at_us for stop, at_us in zip(view.stops, all_times_us, strict=True) if stop.job_id == job_id}
     if state.job_rules.shares_en_route and not view.as_planned:
@@ -148,21 +157,35 @@ def estimate_pickup_delay_us(state: MarketState, job: job_pb.Job, now_us: int) -
     return max(eta_us - timestamp_us(job.announced_pickup_time), 0) if eta_to_timestamp(eta_us, now_us) else 0
 
 
+def measure_unseen_us(state: MarketState, job: job_pb.Job, now_us: int) -> int:
+    """Return how long the client has seen no new position of a courier who should be on the way to the pickup."""
+    if state.phones is None or job.state != lifecycle.ASSIGNED or ready_us(job) > now_us:
+        return 0
+
+    fix = state.phones.seen(job.courier_id)
+    return now_us - max(fix.time_us if fix else 0, timestamp_us(job.assign_time))
+
+
 def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: int) -> bool:
     """Return whether GPS shows that a courier has lost time without approaching their next stop.
 
     This uses exact positions, so it must not affect what the client pays. ``delay_us`` is the estimated pickup delay.
     """
     phones = state.phones
-    if phones is None or delay_us < MIN_DELAY_US or (fix := phones.seen(job.courier_id)) is None:
+    if phones is None or job.state != lifecycle.ASSIGNED or (fix := phones.seen(job.courier_id)) is None:
+        return False
+
+    # Without a usable fix since acceptance, all of that time may be lost. Otherwise, hiding would pay.
+    assigned_us = timestamp_us(job.assign_time)
+    was_never_seen = fix.time_us < assigned_us
+    if (measure_unseen_us(state, job, now_us) if was_never_seen else delay_us) < MIN_DELAY_US:
         return False
 
     # A courier who was not late at their last fix gets the benefit of the doubt.
     tolerance_us = state.get_job_policy(job).jobs.late_tolerance.ToMicroseconds()
-    assigned_us = timestamp_us(job.assign_time)
     is_changed = timestamp_us(job.change_time) >= assigned_us
     is_in_doubt = now_us - fix.time_us > RECENT_FIX_US or ready_us(job) > now_us or is_changed
-    if is_in_doubt and estimate_pickup_delay_us(state, job, fix.time_us) <= tolerance_us:
+    if is_in_doubt and not was_never_seen and estimate_pickup_delay_us(state, job, fix.time_us) <= tolerance_us:
         return False
 
     clock = state.clocks[job.courier_id]
@@ -173,7 +196,8 @@ def came_no_nearer(state: MarketState, job: job_pb.Job, delay_us: int, now_us: i
     goal = state.visit(state.couriers[job.courier_id].plan[0]).point
     first_m = _measure_distances_m(phones.trail(job.courier_id).since(max(assigned_us, clock.position_us)), goal)[:1]
     start_m = float(first_m.max(initial=scalar_great_circle_m(*clock.position, *goal)))
-    latest_fixes = fix, state.position_for_pay(job.courier_id, fix) or fix
+    newest_fix = state.position_for_pay(job.courier_id, fix) or fix
+    latest_fixes = [newest_fix] if was_never_seen else [fix, newest_fix]
     remaining_m = min(scalar_great_circle_m(latest.latitude, latest.longitude, *goal) for latest in latest_fixes)
     return remaining_m > max(start_m - MIN_APPROACH_M, 2 * AT_STOP_M)
 

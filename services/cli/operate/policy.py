@@ -32,7 +32,7 @@ from gig.v1.oversight_service_pb2 import ComparePolicyRequest, PolicyPreview, Pr
 from gig.v1.people_service_pb2 import GetProfileRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
-from services.cli.failures import FAILED, fail
+from services.cli.failures import FAILED, fail, warn
 from services.cli.operate.finding import to_dict
 from services.cli.output import print_table
 from services.cli.policy_preview import print_preview
@@ -164,6 +164,8 @@ def publish(
             return
 
         preview = _fetch_preview(server, new)
+        for warning in preview.warnings:
+            warn(warning)
         if not as_json:
             _show_difference(old, new, as_json=False)
             hint = "For every courier, use the desk's Policy tab or the PreviewPolicy method."

@@ -17,6 +17,7 @@ export const deviceTime = () => (isSimulated ? undefined : timestamp(Date.now() 
 
 const PRECISE = { enableHighAccuracy: true };
 const FIRST_POSITION_MS = 30_000;
+const FRESH_FIX_MS = 4000;
 
 /** `position` is the phone's current position, or null if unknown. `problem` then explains why, and what to do. */
 export const place = { position: null, problem: "" };
@@ -27,6 +28,8 @@ const positionOf = ({ coords }) => ({
   latitude: Number(coords.latitude.toFixed(6)),
   longitude: Number(coords.longitude.toFixed(6)),
 });
+
+const fixOf = (reading) => ({ ...positionOf(reading), accuracy: Math.round(reading.coords.accuracy) });
 
 const helpFor = (error) =>
   error.code === error.PERMISSION_DENIED
@@ -47,6 +50,19 @@ export function locate() {
   });
 }
 
+/** Resolve to the current fix, or to null. A phone that has just been unlocked needs a moment to get one. */
+export function freshFix() {
+  if (isSimulated || place.position || place.problem) return Promise.resolve(place.position);
+  return new Promise((resolve) => {
+    setTimeout(() => resolve(null), FRESH_FIX_MS); // the browser's own timeout excludes its permission prompt
+    navigator.geolocation.getCurrentPosition(
+      (reading) => resolve(fixOf(reading)),
+      () => resolve(null),
+      PRECISE,
+    );
+  });
+}
+
 /**
  * Start or stop tracking the position and keeping the screen awake. A hidden page receives no GPS fixes, so its last
  * position is discarded.
@@ -61,7 +77,7 @@ export function follow(isWanted, changed) {
   Object.assign(place, { position: null, problem: "" });
   if (follows) {
     watch = navigator.geolocation.watchPosition(
-      (reading) => set({ ...positionOf(reading), accuracy: Math.round(reading.coords.accuracy) }, ""),
+      (reading) => set(fixOf(reading), ""),
       (error) => set(null, helpFor(error)),
       PRECISE,
     );

@@ -1,5 +1,5 @@
 // Cards and progress reports for the stops on the courier's route.
-import { deviceTime, navigationTo, place } from "/assets/courier/device.js";
+import { deviceTime, freshFix, navigationTo, place } from "/assets/courier/device.js";
 import { paymentFields, reprice } from "/assets/courier/fare.js";
 import * as outbox from "/assets/courier/outbox.js";
 import { codeField, photoField, signatureField } from "/assets/courier/proofs.js";
@@ -80,7 +80,8 @@ export async function reportStep(stops, [step, label], effect, more = {}) {
     occurredTime: deviceTime(),
     ...more,
   };
-  if (place.position) await outbox.addPosition(place.position);
+  const fix = step === "ARRIVED" ? await freshFix() : place.position;
+  if (fix) await outbox.addPosition(fix);
   await Promise.all(
     stops.map((stop) =>
       report(

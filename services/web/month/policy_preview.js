@@ -90,7 +90,8 @@ export function policyPreview() {
       element.replaceChildren(...(preview.couriers ? describeWork(preview) : []));
       if (preview.endTime && !preview.couriers) element.append(note(gettext("There is no recent work to reprice.")));
       if (parameters) element.append(note(gettext("The preview cannot evaluate: {parameters}.", { parameters })));
-      return Boolean(preview.couriers);
+      element.prepend(...(preview.warnings ?? []).map((text) => el("p", { class: "error" }, text)));
+      return Boolean(preview.couriers || preview.warnings);
     } catch (problem) {
       const text = gettext("The preview failed, but you can still publish. {error}", { error: problem.message });
       if (!signal.aborted) element.replaceChildren(el("p", { class: "error" }, text));

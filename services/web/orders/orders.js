@@ -86,7 +86,7 @@ function priceOf(job) {
 function pickupTimeOf(ride) {
   const { expectedPickupTime, freeWaitEndTime } = ride.courier ?? {};
   if (freeWaitEndTime) return gettext("free waiting until {time}", { time: shortTime(freeWaitEndTime) });
-  if (ride.state === "JOB_STATE_AT_PICKUP") return "";
+  if (ride.state === "JOB_STATE_AT_PICKUP" && !ride.courier?.isAwayFromPickup) return "";
   if (ride.courier?.isPositionStale && epoch(expectedPickupTime) < market.time) return gettext("no live location");
   if (expectedPickupTime) return gettext("pickup about {time}", { time: shortTime(expectedPickupTime) });
   const due = duePickupOf(ride);

@@ -177,8 +177,6 @@ function show(job) {
   const state = stateOf(job);
   const words = WORDS[job.kind];
   const reached = REACHED[state] ?? 0;
-  // Hide the car once it is at the pickup, because its rounded position could send the rider to the wrong spot.
-  if (job.pickup && state === "AT_PICKUP" && job.courier) job.courier.position = undefined;
   useTimeZone(job.timeZone || "UTC");
   market.time = epoch(job.time);
   $("sender").replaceChildren(job.marketName || words.title, " ", el("span", {}, `#${job.number}`));

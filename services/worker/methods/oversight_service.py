@@ -16,6 +16,7 @@ from dispatcher.explain.decisions import explain
 from dispatcher.explain.notice import build_short_notice, find_changed_sentences
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
+from dispatcher.market.shared.tariff_checks import describe_hidden_zone_prices
 from dispatcher.policy.defaults import fill_in
 from dispatcher.policy.document import diff_policies
 from dispatcher.policy.merging import find_base
@@ -23,6 +24,7 @@ from geo.zones.documents import BYTE_ORDER_MARK, MAX_LISTED_VIOLATIONS
 from geo.zones.geojson import keep_omitted_zones
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
+from gig.v1.policy_pb2 import Policy
 from services.calls.call import Call
 from services.runtime.steps import Steps
 from services.worker.methods.language import load_language
@@ -119,7 +121,13 @@ class OversightService:
 
     async def preview_policy(self, call: Call[oversight_pb.PreviewPolicyRequest]) -> oversight_pb.PreviewPolicyResponse:
         proposed = policy.validate_policy(call.request.policy)
-        return oversight_pb.PreviewPolicyResponse(preview=await self._previews.compute(proposed))
+        response = oversight_pb.PreviewPolicyResponse(preview=await self._previews.compute(proposed))
+        response.preview.warnings.extend(await self._find_warnings(proposed))
+        return response
+
+    async def _find_warnings(self, new_policy: Policy) -> list[str]:
+        zones = await self._runtime.read(queries.zones)
+        return await asyncio.to_thread(describe_hidden_zone_prices, new_policy, zones)
 
     async def preview_my_pay(self, call: Call[oversight_pb.PreviewMyPayRequest]) -> oversight_pb.PreviewMyPayResponse:
         return await self._previews.preview_courier(call.request.courier_id)
@@ -137,7 +145,9 @@ class OversightService:
                 policy=queries.policy(market), effective_time=timestamp(self._runtime.clock.now())
             )
 
-        return await self._runtime.submit(build_command(self._runtime, call), view)
+        response = await self._runtime.submit(build_command(self._runtime, call), view)
+        response.warnings.extend(await self._find_warnings(new_policy))
+        return response
 
     async def get_zones(self, call: Call[oversight_pb.GetZonesRequest]) -> oversight_pb.GetZonesResponse:
         return await fetch_zones(self._runtime, call.request.version)
@@ -145,6 +155,7 @@ class OversightService:
     async def set_zones(self, call: Call[oversight_pb.SetZonesRequest]) -> oversight_pb.SetZonesResponse:
         request = copy_message(call.request)
         zones = await self._zone_reader.read(request.geojson.removeprefix(BYTE_ORDER_MARK))
+        repairs = zones.repairs[:MAX_LISTED_VIOLATIONS]
         earlier, version = await self._runtime.read(
             lambda market: (queries.zones(market), queries.zones_version(market))
         )
@@ -155,12 +166,12 @@ class OversightService:
             zones = await self._zone_reader.read(request.geojson)
 
         if request.validate_only:
-            return await preview_zones(self._runtime, zones)
+            return await preview_zones(self._runtime, zones, repairs)
 
         def view(market: Market) -> oversight_pb.SetZonesResponse:
             return oversight_pb.SetZonesResponse(
                 zones=len(queries.zones(market).zones),
-                repairs=zones.repairs[:MAX_LISTED_VIOLATIONS],
+                repairs=repairs,
                 version=queries.zones_version(market),
             )
 

@@ -153,6 +153,8 @@ class Tracker:
         if view is not None:
             tracking.courier.CopyFrom(queries.courier_for_recipient(market, job, view.courier))
             eta_us = _find_eta_us(job, stop, view.courier)
+            if view.courier.is_away_from_pickup:
+                tracking.state = lifecycle.ASSIGNED
         if is_ride and job.stops[FIRST].state == job_pb.STOP_STATE_OPEN:
             _add_pickup(tracking, job, None if view is None else view.courier, forecast, now_us)
         _add_times(tracking, job, forecast, eta_us, now_us)
@@ -194,7 +196,7 @@ def _add_pickup(
 ) -> None:
     """Add a ride's pickup place and time, using the courier's ETA, the forecast or a future due time, in that order."""
     tracking.pickup.CopyFrom(job.stops[FIRST].place)
-    if job.state == lifecycle.AT_PICKUP:
+    if tracking.state == lifecycle.AT_PICKUP:
         return
 
     if courier is not None and courier.HasField("expected_pickup_time"):

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Sequence
 from concurrent.futures import BrokenExecutor
 
 from dispatcher.core.errors import MarketUnavailable, NotFound, ZonesInvalid
 from dispatcher.market import Market, queries
-from geo.zones.documents import MAX_LISTED_VIOLATIONS, ZoneError
+from geo.zones.documents import ZoneError
 from geo.zones.geojson import cache_zones, zones_from_geojson
 from geo.zones.zone_set import ZoneSet, describe_zone_changes
 from gig.v1 import events_pb2 as events_pb
@@ -45,7 +46,9 @@ async def fetch_zones(runtime: MarketRuntime, version: int) -> oversight_pb.GetZ
     )
 
 
-async def preview_zones(runtime: MarketRuntime, zones: ZoneSet) -> oversight_pb.SetZonesResponse:
+async def preview_zones(
+    runtime: MarketRuntime, zones: ZoneSet, repairs: Sequence[str]
+) -> oversight_pb.SetZonesResponse:
     """Build the response to a validate-only request, describing what the new zones would change."""
     current_zones, version = await runtime.read(lambda market: (queries.zones(market), queries.zones_version(market)))
 
@@ -54,9 +57,7 @@ async def preview_zones(runtime: MarketRuntime, zones: ZoneSet) -> oversight_pb.
     if len(sentences) > MAX_CHANGES:
         sentences = [*sentences[:MAX_CHANGES], f"and {len(sentences) - MAX_CHANGES} more changes"]
 
-    return oversight_pb.SetZonesResponse(
-        zones=len(zones.zones), repairs=zones.repairs[:MAX_LISTED_VIOLATIONS], changes=sentences, version=version
-    )
+    return oversight_pb.SetZonesResponse(zones=len(zones.zones), repairs=repairs, changes=sentences, version=version)
 
 
 # The longest document to parse in this process, in characters. Parsing one of this size takes a few milliseconds.

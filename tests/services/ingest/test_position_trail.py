@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import numpy as np
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -43,3 +44,14 @@ def test_there_is_a_trail_for_every_known_courier() -> None:
     assert trail.get_sightings(70_000).times_us.size == 0
     trail.note(columns([(5_000, 0, 1.5)]))
     assert trail.get_sightings(5_000).latitudes.tolist() == [1.5]
+
+
+@pytest.mark.parametrize("is_rough_first", [False, True])
+def test_a_rough_fix_never_replaces_a_usable_one_in_its_interval(is_rough_first: bool) -> None:
+    trail = PositionTrail()
+    fixes = [([(1, 1000, 1.5)], 20.0), ([(1, 2000, 2.5)], np.inf)]
+    for rows, accuracy_m in reversed(fixes) if is_rough_first else fixes:
+        trail.note(columns(rows), accuracy_m)
+
+    kept = trail.get_sightings(1)
+    assert (kept.latitudes.tolist(), [*kept.accuracies_m.values()]) == ([1.5], [20.0])

@@ -774,3 +774,28 @@ async def test_the_page_keeps_its_positions_for_an_overloaded_server_until_a_rep
     await shift.phone.arrive()
     await shift.phone.all_sent()
     assert {shift.latitude + 0.0001, shift.latitude + 0.0002} <= set(itertools.chain(*uploads))
+
+
+async def test_an_arrival_just_after_unlocking_waits_for_a_fresh_fix(shift: Shift) -> None:
+    page = shift.phone.page
+    await shift.accepted()
+    await shift.phone.all_sent()
+    await page.evaluate(
+        """async (latitude) => {
+          const { follow, place } = await import("/assets/courier/device.js");
+          navigator.geolocation.watchPosition = () => 0; // after unlocking, it has not found a position yet
+          navigator.geolocation.getCurrentPosition = (use) => use({ coords: { latitude, longitude: 1, accuracy: 9 } });
+          follow(false);
+          Object.assign(place, { position: null, problem: "" });
+        }""",
+        shift.latitude + 0.0007,
+    )
+
+    sent = []
+    page.on("request", lambda request: sent.append(request.post_data or ""))
+    await shift.phone.arrive()
+    await shift.phone.all_sent()
+    assert ["ARRIVED" in body for body in sent if "ARRIVED" in body or '"accuraciesMetres":[9]' in body] == [
+        False,
+        True,
+    ]

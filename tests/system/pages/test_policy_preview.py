@@ -51,8 +51,9 @@ async def test_a_pay_cut_is_previewed_at_the_desk_and_shown_to_the_courier(brows
         await page.get_by_role("link", name="My work and data").click()
         await expect(page.locator("#change")).to_contain_text("paid $18.00 instead of $20.00", timeout=PREVIEW_MS)
 
-        proposed = (await operator.policy()).announced.policy
-        proposed.ClearField("cancellations")
-        await operator.call(SetPolicyRequest(policy=proposed))
+        announced = (await operator.policy()).announced.policy
+        request = SetPolicyRequest(policy=announced, based_on=announced)
+        request.policy.ClearField("cancellations")
+        await operator.call(request)
         await page.reload()
         await expect(page.locator("#change")).to_contain_text("may raise or lower your pay", timeout=PREVIEW_MS)

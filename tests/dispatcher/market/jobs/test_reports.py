@@ -75,7 +75,7 @@ class Shop(MarketHarness):
 
 
 def took(amount: int | None) -> dict[str, object]:
-    return {"cash_minor_units": amount, "cash_reason": "no change"}
+    return {"cash_minor_units": amount, "cash_reason": "" if amount is None else "no change"}
 
 
 # --- Cash

@@ -158,9 +158,9 @@ def test_the_fee_follows_the_live_eta_and_the_pay_follows_the_approach(
 
     cancel(bench)
 
-    assert (bench.balances(), bench.held()) == ((pay, fee), 0)
+    assert (bench.balances(), bench.held()) == ((pay, fee), COMPENSATION if metres < 0 else 0)
     (cancelled,) = [event.job_cancelled for event in bench.log if event.HasField("job_cancelled")]
-    assert ("no nearer" in decision_of(bench, cancelled.decision_id, "bo").sentence) == (not pay)
+    assert ("no nearer" in decision_of(bench, cancelled.decision_id, "bo").sentence) == (not metres)
     bench.check_replays()
 
 
@@ -185,17 +185,29 @@ def test_the_desk_is_alerted_exactly_when_the_client_can_cancel_for_free(steps_m
         assert is_on_desk(bench, desk) == (not queries.cancellation_fee(bench.market, "job", bench.now))
 
 
-def test_a_phone_without_gps_is_late_only_after_the_announced_time_plus_the_tolerance() -> None:
+@pytest.mark.parametrize(
+    ("metres", "silent_s", "outcome"),
+    [(0, 299, ((FEE, FEE), 0)), (0, 301, ((0, 0), COMPENSATION)), (600, 301, ((COMPENSATION, 0), 0))],
+)
+def test_a_client_who_sees_no_position_for_five_minutes_cancels_free(metres: int, silent_s: int, outcome) -> None:
     bench = market()
     bench.accept(pickup=north(2500), dropoff=north(9000))
-    bench.stay(90)
+    bench.drive(north(metres), 90)
+    bench.now += silent_s * SECOND
 
-    bench.now = bench.job().announced_pickup_time.ToMicroseconds() + 301 * SECOND
-    assert is_on_desk(bench)
-    bench.now -= 2 * SECOND
-    assert not is_on_desk(bench)
     cancel(bench)
-    assert bench.balances() == (FEE, FEE)
+
+    assert (bench.balances(), bench.held()) == outcome
+
+
+def test_a_riders_own_deadline_does_not_make_the_driver_late() -> None:
+    bench = market()
+    bench.accept(pickup=north(4000), dropoff=north(9000), dropoff_before=timestamp(bench.now + 60 * SECOND))
+    bench.drive(north(2500), 420)
+
+    cancel(bench)
+
+    assert (bench.job().fault, bench.balances()) == (job_pb.FAULT_CLIENT, (FEE, FEE))
 
 
 @pytest.mark.parametrize("kind", ["JOB_KIND_RIDE", "JOB_KIND_DELIVERY"], ids=["next ride", "tour"])
@@ -238,7 +250,7 @@ def test_a_driver_who_may_have_set_off_with_a_navigation_app_keeps_the_fee(parke
     assert bench.balances() == (FEE, FEE)
 
 
-def test_a_driver_who_leaves_the_other_way_after_an_earlier_ride_gets_nothing() -> None:
+def test_a_driver_who_leaves_the_other_way_after_an_earlier_ride_is_paid_only_after_a_review() -> None:
     bench = market()
     bench.accept("first", dropoff=north(2000))
     bench.progress("PICKED_UP", "first")
@@ -251,4 +263,19 @@ def test_a_driver_who_leaves_the_other_way_after_an_earlier_ride_gets_nothing() 
     bench.drive(north(-1000), 600)
     cancel(bench)
 
-    assert (bench.balances(), bench.held()) == (balances, 0)
+    assert (bench.balances(), bench.held()) == (balances, COMPENSATION)
+
+
+@pytest.mark.parametrize(("metres", "outcome"), [(0, ((FEE, FEE), 0)), (1500, ((0, 0), FEE))])
+def test_a_restart_neither_undoes_a_true_arrival_nor_confirms_a_false_one(metres: int, outcome) -> None:
+    bench = market()
+    bench.accept(pickup=north(metres), dropoff=north(9000))
+    bench.progress("ARRIVED")
+    bench.wait(420)
+    bench.restart()
+    if metres:
+        bench.move(north(metres))
+
+    bench.progress("NO_SHOW")
+
+    assert (bench.balances(), bench.held()) == outcome

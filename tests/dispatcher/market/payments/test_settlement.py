@@ -303,8 +303,7 @@ def test_a_long_wait_before_a_cancellation_is_paid_to_a_courier_who_stays(is_no_
     harness.drive(HERE if stays else NEAR, 120)
     harness.stay(1800)
     harness.progress("NO_SHOW") if is_no_show else harness.do(Command(CancelJobRequest(client_id="ann", job_id="job")))
-    fee = 0 if is_no_show and not stays else 500
-    assert harness.balances() == (30 * 35 if stays else fee, fee)
+    assert harness.balances() == ((30 * 35, 500) if stays else (0, 0))
     assert harness.balances()[0] + harness.held() == 30 * 35
 
 

@@ -24,6 +24,7 @@ from dispatcher.market.queries.tracking import JobCouriers
 from dispatcher.market.state.positions import PositionDelta
 from geo.positions.live_index import LiveIndex
 from geo.positions.presence import Sightings
+from geo.units import to_e7
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
@@ -97,6 +98,46 @@ def test_no_price_or_time_reveals_more_than_the_coarse_position(
 ) -> None:
     for one, other in zip(seen_by_ann(preset, home, probes), seen_by_ann(preset, other_home, probes), strict=True):
         assert one == other
+
+
+def show_car(home: LatLng, pickup: LatLng, here: LatLng, *, has_arrived: bool = False) -> job_pb.JobCourier:
+    """Return how a rider sees a driver who accepted at home and is now ``here``."""
+    harness = MarketHarness()
+    index = LiveIndex()
+    harness.online(at=home)
+    harness.place(pickup=pickup)
+    harness.round()
+    harness.answer(harness.job().offer_id)
+    harness.wait(60)
+    if has_arrived:
+        harness.progress("ARRIVED")
+
+    index.set_position(1, *map(to_e7, here), harness.now // 1000)
+    return (
+        JobCouriers(lambda: harness.market, index, lambda _: Sightings.none())
+        .track(["job"], harness.now)["job"]
+        .courier
+    )
+
+
+@given(HOMES, st.integers(-140, 140), st.integers(-140, 140))
+def test_a_car_at_home_looks_the_same_next_to_the_pickup_as_far_from_it(far: LatLng, metres: int, drift_m: int) -> None:
+    pickup = (40.74, -73.98)
+    near = (pickup[0] + metres / 111_195, pickup[1])
+    drifted = (near[0] + drift_m / 111_195, near[1])
+    assert show_car(near, pickup, drifted) == show_car(far, pickup, far)
+
+
+@pytest.mark.parametrize(
+    ("home_m", "here_m", "has_arrived", "is_shown"),
+    [(400, 20, False, True), (400, 170, False, False), (100, 100, True, True), (400, 400, True, False)],
+)
+def test_a_car_near_home_is_shown_at_the_door_once_it_has_come_there(home_m, here_m, has_arrived, is_shown) -> None:
+    pickup = (40.7360, -73.9840)
+    home, here = ((pickup[0] + metres / 111_195, pickup[1]) for metres in (home_m, here_m))
+    car = show_car(home, pickup, here, has_arrived=has_arrived)
+    assert (car.position.latitude, car.position.longitude) == (pickup if is_shown else (40.74, -73.98))
+    assert car.is_away_from_pickup == (has_arrived and not is_shown)
 
 
 # Both round to (40.74, -73.98).

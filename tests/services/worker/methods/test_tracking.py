@@ -16,6 +16,7 @@ from dispatcher.core.redaction.people import PERSON_ID_FIELDS
 from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import DROPOFF_ID
+from geo.units import to_e7
 from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import tracking_pb2 as tracking_pb
@@ -285,6 +286,14 @@ async def test_a_rider_sees_where_and_when_the_car_comes_and_then_how_long_it_wa
     assert coming.time.seconds < coming.expected_pickup_time.seconds < coming.expected_time.seconds
 
     await taxi.step(ARRIVED)
+    assert (await taxi.track()).courier.HasField("free_wait_end_time"), "the operator vouches for the arrival"
+
+    taxi.host.positions.index.set_position(1, *map(to_e7, HOME), taxi.host.runtime.clock.now() // 1000 + 1)
+    elsewhere = await taxi.track()
+    assert (elsewhere.state, elsewhere.courier.HasField("free_wait_end_time")) == (coming.state, False)
+    assert elsewhere.expected_pickup_time.seconds > elsewhere.time.seconds
+
+    taxi.host.positions.index.set_position(1, *map(to_e7, SHOP), taxi.host.runtime.clock.now() // 1000 + 2)
     waiting = await taxi.track()
     arrived = queries.job(taxi.host.market, "job").stops[0].arrive_time
     assert (waiting.HasField("pickup"), waiting.HasField("expected_pickup_time")) == (True, False)

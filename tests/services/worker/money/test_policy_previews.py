@@ -9,6 +9,7 @@ from unittest.mock import Mock
 import grpc
 import pytest
 
+from dispatcher.core.messages import copy_message
 from dispatcher.policy import apply_changes
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1.policy_pb2 import Policy
@@ -17,6 +18,7 @@ from services.worker.methods import policy_previews
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.previews import flat_policy, store_rides
 from tests.support.signing import caller
+from tests.support.zones import collection, square
 
 
 @pytest.fixture
@@ -122,3 +124,21 @@ async def test_an_erasure_drops_the_shared_preview(market) -> None:
     request = EraseMyDataRequest(request_id="erase", person_id="cy")
     await market.transparency.EraseMyData(request, metadata=caller("courier", "cy"))
     assert await own_pay(market, "cy") is None
+
+
+async def test_publishing_warns_of_a_zone_price_that_an_earlier_row_hides(coop) -> None:
+    sizes = {"outer": 0.4, "middle": 0.2, "inner": 0.1}
+    rings = [square(-74 - size / 2, 40.75 - size / 2, size, name=name) for name, size in sizes.items()]
+    async with coop() as here:
+        await here.olu.call(oversight_pb.SetZonesRequest(geojson=collection(*rings)))
+        for names, hidden in [([*sizes], ["middle", "inner"]), ([*sizes][::-1], [])]:
+            current = (await here.olu.policy()).policy
+            edited = copy_message(current)
+            del edited.fares[0].zone_prices[:]
+            for name in names:
+                edited.fares[0].zone_prices.add(to_zone=name, amount=100)
+
+            preview = (await here.olu.call(oversight_pb.PreviewPolicyRequest(policy=edited))).preview
+            warnings = (await here.olu.set_policy(edited, based_on=current)).warnings
+            assert warnings == preview.warnings
+            assert [text.partition(" to ")[2].split()[0] for text in warnings] == hidden

@@ -47,7 +47,7 @@ async def test_a_link_works_once_and_its_device_renews_until_it_is_signed_out(se
         assert len((await operator.call(ListDevicesRequest(person_id="ivy"))).devices) == 2
         async with await open_stream(http, "/api/PageService/WatchActivity", {"personId": "ivy"}) as feed:
             assert "time" in await next_message(feed)
-            assert len((await operator.call(SignOutRequest(person_id="ivy"))).devices) == 2
+            assert len((await operator.call(SignOutRequest(person_id="ivy", all_devices=True))).devices) == 2
             assert await error_code(feed) == "unauthenticated"
         assert not await viewer()
         assert not await exchange(second)
@@ -63,7 +63,9 @@ async def test_a_sign_out_ends_the_streams_of_a_jwt(server: ServerProcess, every
         stream = stub.WatchOffers(request, metadata=metadata)
         await stream.read()
         (device,) = (await operator.call(ListDevicesRequest(person_id=name))).devices
-        await operator.call(SignOutRequest(person_id=name, device_id="" if everywhere else device.device_id))
+        await operator.call(
+            SignOutRequest(person_id=name, device_id="" if everywhere else device.device_id, all_devices=everywhere)
+        )
         for call in (stream, stub.WatchOffers(request, metadata=metadata)):
             with pytest.raises(grpc.aio.AioRpcError, match="signed out"):
                 await call.read()

@@ -187,7 +187,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
                 ("SuspendAdmission", operations_pb.SuspendAdmissionRequest, {"courier_id": "y"}),
                 ("PauseIntake", operations_pb.PauseIntakeRequest, {"zone": "x", "until_time": {"seconds": 2**32}}),
                 ("ResumeIntake", operations_pb.ResumeIntakeRequest, {"zone": "x"}),
-                ("PinSeries", operations_pb.PinSeriesRequest, {"series_id": "x"}),
+                ("PinSeries", operations_pb.PinSeriesRequest, {"series_id": "x", "unpin": True}),
                 ("SetClientLimits", operations_pb.SetClientLimitsRequest, {"client_id": "x"}),
             )
         },
@@ -205,7 +205,7 @@ def request_about(path: str, person: str, known: dict[str, str]) -> Any:
             request_id="cross", operator_id=person, reason="look", kind=1, job_ids=["x"]
         ),
         "OversightService/SetBlock": oversight_pb.SetBlockRequest(
-            request_id="cross", operator_id=person, client_id="a", courier_id="b", reason="asked for it"
+            blocked=False, request_id="cross", operator_id=person, client_id="a", courier_id="b", reason="asked for it"
         ),
         "OversightService/OpenReview": oversight_pb.OpenReviewRequest(
             request_id="cross", operator_id=person, subject_id="a", statement="look"

@@ -91,7 +91,7 @@ UNARY = {
     ),
     "a long body": Case(413, "resource_exhausted", "not exceed 65536 bytes", body=b" " * 70_000),
     "no JSON": Case(400, "invalid_argument", "not JSON for gig.v1.GetJobRequest", body=b"{"),
-    "a misspelt required field": Case(400, "invalid_argument", "job_id: is required", body=b'{"jobid": "a"}'),
+    "a misspelt required field": Case(400, "invalid_argument", "did you mean job_id?", body=b'{"jobid": "a"}'),
     "an unknown choice": Case(
         400,
         "invalid_argument",

@@ -185,7 +185,7 @@ async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jo
     assert ";USD;4,50;" in (await gig(server, "month", "export", *own, "--by-job", "--decimal-comma")).stdout
     for amount, fault in (
         ("0", "--amount: must not be 0"),
-        ("", "is not a valid amount in USD"),
+        ("", "is empty"),
         ("nan", "is not a valid amount in USD"),
         ("1e30", "--amount: must be at most $10,000,000.00"),
     ):
@@ -195,7 +195,7 @@ async def test_a_month_at_an_own_tariff_is_shown_exported_and_settled(server, jo
     assert "Marked $40.00" in (await run(server, "month", "settle", *own, "--amount", "40", "--yes")).stdout
     assert "Marked 1 period" in (await run(server, "month", "settle", *own, "--yes")).stdout
     assert "Nothing is open" in (await run(server, "month", "settle", *own)).stdout
-    assert "fares" not in (await set_tariff())["tariff"]
+    assert "fares" not in (await set_tariff(clear_fares=True))["tariff"]
 
 
 async def test_a_review_is_opened_claimed_and_decided_by_another_person(server, name) -> None:

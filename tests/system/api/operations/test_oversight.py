@@ -105,6 +105,7 @@ async def test_a_new_policy_and_new_zones_apply_from_the_next_decision(own: Serv
         touching = square(0, 0, 1, name="touching")
         touching["geometry"]["coordinates"].append([[0.2, 0.2], [0.4, 0.4], [0.2, 0.2], [0.2, 0.2]])
         mend = oversight_pb.SetZonesRequest(request_id="m", operator_id="op", geojson=collection(touching))
+        mend.based_on = (await oversight.GetZones(oversight_pb.GetZonesRequest())).version
         mended = [await oversight.SetZones(mend) for _ in range(2)]
         assert mended[0] == mended[1]
         assert [repair.partition(":")[0] for repair in mended[0].repairs] == ["feature 0 (touching)"]
@@ -124,6 +125,7 @@ async def test_operators_check_zones_before_they_publish_them_and_return_to_earl
         first = collection(square(0, 0, 1, name="first"))
         second = collection(square(0, 0, 2, name="second"))
         set_first = oversight_pb.SetZonesRequest(request_id="v1", operator_id="op", geojson=first)
+        set_first.based_on = (await oversight.GetZones(oversight_pb.GetZonesRequest())).version
         version = (await oversight.SetZones(set_first)).version
 
         draft = oversight_pb.SetZonesRequest(

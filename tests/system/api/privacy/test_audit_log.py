@@ -323,6 +323,8 @@ async def request_for(
 
     if path.startswith("AccessService/"):
         guest: dict[str, Any] = {"person_id": "audited-guest"}
+        if path == "AccessService/SignOut":
+            guest["all_devices"] = True
         if path != "AccessService/ListDevices":
             guest |= {"request_id": f"audit-{reader}", "operator_id": reader}
         return ParseDict(guest | ({"roles": ["client"]} if "Invite" in path else {}), request), set()
