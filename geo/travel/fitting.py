@@ -218,18 +218,18 @@ def fit_straight_line(
 def _fit_exponent(metres: Floats, duration_s: Floats) -> float:
     """Return the slope of log duration against log distance, or 1 if the trips are too few or too similar in length.
 
-    The line joins the medians of the shortest and longest thirds, which makes it robust to outliers (Tukey,
-    Exploratory Data Analysis, 1977).
+    The slope is fitted by least squares. Implausible trips must already have been removed.
     """
     third = metres.size // 3
     if third < MIN_TRIPS_PER_THIRD:
         return 1.0
 
-    logs = np.log([metres, duration_s])[:, np.argsort(metres, kind="stable")]
-    distance_gap, duration_gap = np.median(logs[:, -third:], axis=1) - np.median(logs[:, :third], axis=1)
-    if distance_gap < np.log(MIN_DISTANCE_RATIO):
+    ordered = np.sort(metres)
+    if np.median(ordered[-third:]) < MIN_DISTANCE_RATIO * np.median(ordered[:third]):
         return 1.0
-    return round(float(np.clip(duration_gap / distance_gap, MIN_EXPONENT, 1.0)), 2)
+
+    slope, _ = np.polyfit(np.log(metres), np.log(duration_s), 1)
+    return round(float(np.clip(slope, MIN_EXPONENT, 1.0)), 2)
 
 
 def find_hour_warnings(fitted_hours: Ints, used_hours: Ints, zone: tzinfo = UTC) -> list[str]:

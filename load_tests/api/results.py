@@ -106,6 +106,11 @@ class Results:
         return self._findings.audits
 
     @property
+    def assumptions(self) -> list[str]:
+        """One line for each input that was assumed instead of recorded, with the results that rest on it."""
+        return list(self._findings.assumptions)
+
+    @property
     def report(self) -> Path:
         """The path to the full HTML report. Unless ``out`` was set, the file is deleted along with this object."""
         return self._folder.path / "report.html"

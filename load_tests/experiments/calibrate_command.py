@@ -24,6 +24,7 @@ from geo.units import Floats
 from load_tests.experiments.calibration import (
     DAILY_FIGURES,
     FIGURES,
+    MEAN,
     QUANTITIES,
     TRIP,
     WAIT,
@@ -183,8 +184,8 @@ def calibrate(
         check_experiment(experiment, trace)
 
         notes: list[str] = []
+        training_traces = {day: select_days(trace, [day], zone) for day in training_days}
         if fit:
-            training_traces = {day: select_days(trace, [day], zone) for day in training_days}
             training = _Training(training_trace, training_traces, zone, processes)
             experiment, notes = _fit_experiment(experiment, policy, training, published_values, out)
 
@@ -201,13 +202,15 @@ def calibrate(
         travel_time_error = measure_travel_error(test_trace, network)
         (out / "calibration.parquet").write_bytes(to_parquet(errors, findings[0].window))
 
+        other_days = list(training_traces.values()) if held_out_days else []
+        day_rows = build_day_rows(days, seeds, published_values, choose_wait(recorded), other_days)
         result: dict[str, Any] = {
             "trace": trace.metadata.name,
             "policy": experiment.variants[0].label,
             "window": findings[0].window,
             "errors": errors.to_pylist(),
             "fleet": mark_copied(build_fleet_rows(findings, seeds, published_values), trace),
-            "days": mark_copied(build_day_rows(days, seeds, published_values, choose_wait(recorded)), trace),
+            "days": mark_copied(day_rows, trace),
             "fitted_days": [day.isoformat() for day in training_days],
             "unseen_days": [day.isoformat() for day in held_out_days],
             "wait": choose_wait(recorded),
@@ -347,7 +350,8 @@ def _build_sections(result: Mapping[str, Any]) -> list[Section]:
     for row in result["days"]:
         if row["recorded"] is not None or row["figure"] in FIGURES:
             values = [format_number(row[name]) for name in value_columns]
-            days.append(Row(cells=(DAILY_FIGURES[row["figure"]], row["day"], *values, _format_error(row))))
+            errors = _format_error(row), _format_error({"error": row["constant_error"]})
+            days.append(Row(cells=(DAILY_FIGURES[row["figure"]], row["day"], *values, *errors)))
 
     fleet = [
         Row(
@@ -365,12 +369,26 @@ def _build_sections(result: Mapping[str, Any]) -> list[Section]:
         Section(
             "Day by day",
             f"Percentiles are of the {result['wait']}. Errors are relative to the recorded value, or else to the"
-            " published mean day.",
-            ("figure", "day", *value_columns, "error"),
+            f" published mean day. {_compare_with_constant(result['days'])}",
+            ("figure", "day", *value_columns, "error", "constant"),
             days,
         ),
         Section("The whole fleet", "Means over days and seeds.", ("figure", *value_columns[1:], "error"), fleet),
     ]
+
+
+def _compare_with_constant(rows: Sequence[Mapping[str, Any]]) -> str:
+    """Explain the "constant" column, and compare its errors for single days' median waits with the replay's."""
+    text = "The column 'constant' is the error of always predicting the mean of the fitted days."
+    waits = [
+        (row["error"], row["constant_error"]) for row in rows if row["figure"] == "wait_p50" and row["day"] != MEAN
+    ]
+    known = [pair for pair in waits if None not in pair]
+    if not known:
+        return text
+
+    replay, constant = np.abs(known).mean(axis=0)
+    return f"{text} A single day's median wait is off by {replay:.0%} in a replay, and by {constant:.0%} with it."
 
 
 def _format_error(row: Mapping[str, Any]) -> str:
@@ -401,6 +419,7 @@ def _print_result(result: Mapping[str, Any]) -> None:
         for row in section.rows:
             table.add_row(*row.cells)
         print_table(table)
+    typer.echo(_compare_with_constant(result["days"]))
 
 
 def write_calibration(

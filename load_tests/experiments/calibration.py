@@ -236,17 +236,24 @@ MEAN = "mean"
 
 
 def build_day_rows(
-    days: Mapping[str, tuple[Trace, Findings]], seeds: int, published: Mapping[str, float], wait: str
+    days: Mapping[str, tuple[Trace, Findings]],
+    seeds: int,
+    published: Mapping[str, float],
+    wait: str,
+    fitted: Sequence[Trace] = (),
 ) -> list[dict[str, Any]]:
     """Return one row per figure and day, plus MEAN rows if there are several days. ``wait`` is from ``choose_wait``.
 
     The error is relative to the recorded value, falling back to the published one. It is None if both are missing.
+    ``constant_error`` is the error of always predicting the mean of the ``fitted`` days, or None if there are none.
     """
     recorded = {day: _compute_recorded_figures(trace, wait) for day, (trace, _) in days.items()}
     replayed = {day: _compute_replayed_figures(findings, seeds, wait) for day, (_, findings) in days.items()}
+    fitted_figures = [_compute_recorded_figures(day, wait) for day in fitted]
 
     rows = []
     for name in DAILY_FIGURES:
+        constant = mean_of_known([figures[name] for figures in fitted_figures])
         pairs = {day: (recorded[day][name], replayed[day][name]) for day in days}
         if len(days) > 1:
             recorded_values, replayed_values = zip(*pairs.values(), strict=True)
@@ -255,7 +262,8 @@ def build_day_rows(
         for day, (real, simulated) in pairs.items():
             values = {"recorded": real, "published": published.get(name), "replayed": simulated}
             error = _compute_relative_error(simulated, real or published.get(name))
-            rows.append({"figure": name, "day": day, **values, "error": error})
+            constant_error = _compute_relative_error(constant, real)
+            rows.append({"figure": name, "day": day, **values, "error": error, "constant_error": constant_error})
 
     return rows
 

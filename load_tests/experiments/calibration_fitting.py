@@ -22,6 +22,7 @@ from dispatcher import policy as policies
 from dispatcher.core import money
 from dispatcher.core.times import HOUR_US, SECOND
 from dispatcher.pricing.tariffs import find_tariff
+from geo.travel.fitting import are_plausible
 from geo.travel.roads.table import RoadTable
 from geo.units import Bools, Floats, Ints
 from gig.v1 import policy_pb2 as policy_pb
@@ -29,10 +30,17 @@ from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.behaviour.fitting import MIN_SAMPLES, fit_boarding, fit_patience
 from load_tests.simulation.behaviour.settings import Behaviour, Chains, Legs, Shifts, Tariff, Usual
 from load_tests.simulation.replay.day import KINDS, build_modelled_roster
-from load_tests.simulation.replay.travel import build_road_travel, build_travel_model, get_direct_requests
+from load_tests.simulation.replay.travel import (
+    build_road_travel,
+    build_travel_model,
+    get_direct_requests,
+    get_recorded_trips,
+)
 from load_tests.traces.columns import get_places, to_floats, to_utc_us
 from load_tests.traces.reading import Trace
 
+# The name of a fitted policy or behaviour.
+CALIBRATED = "calibrated"
 # Days with less than this share of a typical day's requests contain only stray records, such as from faulty clocks.
 STRAY_SHARE = 0.1
 
@@ -95,7 +103,7 @@ def fit_policy(name: str, days: Sequence[Trace], roads: RoadTable | None, waits_
         removed = [section for section in ("surge", "nudges") if policy.HasField(section)]
         document = {key: value for key, value in document.items() if key not in removed}
         document |= {
-            "name": "calibrated",
+            "name": CALIBRATED,
             "description": f"The policy {policy.name} with tariffs that are fitted to {days[0].metadata.name}.",
             "remove": [*document.get("remove", ()), *removed],
             "fares": [_to_row(tariff) for tariff in policy.fares],
@@ -127,7 +135,8 @@ def format_toml_with_notes(document: Mapping[str, Any], notes: Sequence[str]) ->
 def _extract_priced_trips(day: Trace, roads: RoadTable | None, unit: int) -> pl.DataFrame:
     """Return the day's completed trips, with the kilometres and minutes that a replay would use to price them.
 
-    Fares and pay are in the policy's minor units (``unit`` is 100 for cents), or NaN if not recorded.
+    The metered kilometres and minutes, fares and pay are NaN if not recorded. Amounts are in the policy's minor units
+    (``unit`` is 100 for cents).
     """
     table = get_direct_requests(select_completed(day))
     metres, seconds = predict_trips(table, day, roads)
@@ -135,7 +144,9 @@ def _extract_priced_trips(day: Trace, roads: RoadTable | None, unit: int) -> pl.
     scale = unit / money.get_minor_units_per_unit(day.metadata.currency)
     amounts = {name: to_floats(table[f"recorded_{name}_minor"]) * scale for name in ("fare", "pay")}
     kinds = pl.Series(table["kind"].to_pylist(), dtype=pl.String)
-    return pl.DataFrame({"kind": kinds, "km": metres / 1000, "minutes": seconds / 60, **amounts})
+    recorded = get_recorded_trips(table)
+    metered = {"metered_km": recorded.metres / 1000, "metered_minutes": recorded.seconds / 60}
+    return pl.DataFrame({"kind": kinds, "km": metres / 1000, "minutes": seconds / 60, **metered, **amounts})
 
 
 def select_completed(trace: Trace) -> Trace:
@@ -169,14 +180,22 @@ def _fit_kind(policy: policy_pb.Policy, kind: str, trips: pl.DataFrame, notes: l
         return False
 
     legs = trips.select("km", "minutes").to_numpy()
+    metered = trips.select("metered_km", "metered_minutes").to_numpy()
+    is_metered = are_plausible(metered[:, 0] * 1000, metered[:, 1] * 60)
+    days = trips["day"].to_numpy()
     pay_share = _compute_prices(_get_rates(pay), legs).sum() / max(_compute_prices(_get_rates(fare), legs).sum(), 1)
 
     is_fitted = False
     for name, tariff in (("fare", fare), ("pay", pay)):
         amounts = trips[name].to_numpy()
         count = int((amounts > 0).sum())
-        if count >= MIN_SAMPLES:
-            rates = choose_rates(legs, amounts, trips["day"].to_numpy(), _get_rates(tariff))
+        if (amounts[is_metered] > 0).sum() >= MIN_SAMPLES:
+            # The meter gives the split between the rates. Replays price modelled legs, so those must give the total.
+            rates = choose_rates(metered[is_metered], amounts[is_metered], days[is_metered], _get_rates(tariff))
+            rates = _scale_to_total(rates, legs, amounts)
+            source = f"fitted to the recorded distances and durations of {is_metered.sum():,} trips"
+        elif count >= MIN_SAMPLES:
+            rates = choose_rates(legs, amounts, days, _get_rates(tariff))
             source = f"fitted to {count:,} trips"
         elif is_fitted:  # The fare was fitted, but too few trips have recorded pay.
             rates = _get_rates(fare) * pay_share
@@ -250,7 +269,12 @@ def fit_rates(legs: Floats, amounts: Floats, start: Floats) -> Floats:
         return _compute_prices(rates, legs) - amounts
 
     rates: Floats = least_squares(residuals, start, bounds=(0, np.inf), loss="soft_l1", f_scale=median / 10).x
-    return rates * float(amounts.sum() / _compute_prices(rates, legs).sum())
+    return _scale_to_total(rates, legs, amounts)
+
+
+def _scale_to_total(rates: Floats, legs: Floats, amounts: Floats) -> Floats:
+    usable = _are_usable(amounts)
+    return rates * float(amounts[usable].sum() / _compute_prices(rates, legs[usable]).sum())
 
 
 def _compute_prices(rates: Floats, legs: Floats) -> Floats:
@@ -358,7 +382,7 @@ def adapt_behaviour(behaviour: Behaviour, policy: policy_pb.Policy, trace: Trace
         usual = Usual(currency=policy.currency_code, fare=fare_rates, pay=pay_rates)
 
     description = f"Fitted to {trace.metadata.name}, starting from the behaviour {behaviour.name}."
-    adapted = behaviour.model_copy(update={"name": "calibrated", "description": description, "usual": usual})
+    adapted = behaviour.model_copy(update={"name": CALIBRATED, "description": description, "usual": usual})
     unplayable = behaviour.couriers.find_replay_only()
     notes = [f"{name}: turned off, so that `gig load` can play the behaviour too" for name in unplayable]
     defaults = behaviours.Couriers()

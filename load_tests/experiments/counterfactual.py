@@ -409,7 +409,7 @@ def _report_simulation(
     write_page(replace(page, lead=method, facts=[*page.facts, *facts]), out / "report.html")
 
     if as_json:
-        print(json.dumps(data | {"sha256": findings.sha256}))
+        print(json.dumps(data | {"assumptions": findings.assumptions, "sha256": findings.sha256}))
         return
 
     typer.echo(method)

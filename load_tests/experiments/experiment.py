@@ -6,12 +6,14 @@ import hashlib
 import json
 from collections.abc import Sequence
 from contextlib import nullcontext
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import polars as pl
 
 from dispatcher.measures.records.window import WHOLE_LOG
+from load_tests.experiments.assumptions import list_assumptions
 from load_tests.experiments.comparison import Findings, build_differences_table, build_results_table
 from load_tests.experiments.design import Experiment, Run, plan_runs
 from load_tests.experiments.reactions import list_reactions
@@ -19,6 +21,7 @@ from load_tests.experiments.report.experiment_report import build_report_page
 from load_tests.experiments.runs import LOG_FILE, read_outcome, read_run_tables, to_parquet
 from load_tests.experiments.workers import ProcessWorkers, Workers
 from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
+from load_tests.traces.reading import read_trace
 from services.analysis.page import write_page
 from services.audit import run_audit
 from services.audit.event_log import observe_log_file
@@ -63,6 +66,7 @@ def run_experiment(
         window=outcomes[0]["window"],
         audits=_audit_runs(runs, report) if experiment.is_audited else {},
     )
+    findings = replace(findings, assumptions=list_assumptions(experiment, read_trace(experiment.trace), findings))
 
     for name in TABLES:
         (out / f"{name}.parquet").write_bytes(to_parquet(getattr(findings, name), findings.window))
@@ -82,6 +86,7 @@ def summarise_experiment(experiment: Experiment, findings: Findings) -> dict[str
         "seeds": len(experiment.seeds),
         "window": findings.window,
         "service": findings.summarise_service(),
+        "assumptions": list(findings.assumptions),
         "refused": findings.refused,
         "sha256": findings.sha256,
         **({"audits": audits} if audits else {}),
@@ -95,6 +100,9 @@ def _audit_runs(runs: Sequence[Run], report: ProgressCallback) -> dict[tuple[str
         groups = dict(pl.DataFrame(read_run_tables([run], "couriers")).select("courier_id", "group").iter_rows())
         observations = observe_log_file(run.folder / LOG_FILE, run.roads, run.window or WHOLE_LOG, groups=groups)
         observations.write_tables(run.folder)
+        # The audit may cover the whole log, but its take rate is printed next to the results for the window.
+        _, take_rate = read_outcome(run)["measures"]["Take rate: all"]
+        observations = replace(observations, take_rate=take_rate)
 
         by = [name for name in ("group", "tip_minor_units") if observations.offers[name].drop_nulls().n_unique() > 1]
         audits[run.label, run.seed] = run_audit(observations, by)

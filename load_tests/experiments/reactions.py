@@ -19,8 +19,8 @@ PAY_FIELDS = frozenset({"pays", "floors", "pay_period", "surge"})
 # All monetary fields, including those that simulated people never react to.
 MONEY_FIELDS = PRICE_FIELDS | PAY_FIELDS | {"employment", "tax_basis_points", "cancellations"}
 SHORT_RUN_NOTE = (
-    "These are short-run effects, which may not last: over weeks, couriers enter or leave the market as pay changes,"
-    " and this is not modelled. After Uber raised fares, hourly earnings fell back within about two months (Hall,"
+    "Long run: nobody enters or leaves the market as pay changes, so these are short-run effects, which may not last."
+    " After Uber raised fares, hourly earnings fell back within about two months (Hall,"
     " Horton and Knoepfle 2023, NBER Working Paper 30883). The study docs/studies/long-run.md shows how to model this."
 )
 
@@ -63,11 +63,6 @@ def find_varied_fields(variants: Sequence[Variant]) -> set[str]:
         else:
             fields |= {name for name in MONEY_FIELDS if getattr(other.policy, name) != getattr(first.policy, name)}
     return fields
-
-
-def list_caveats(varied: Iterable[str]) -> list[str]:
-    """Return SHORT_RUN_NOTE in a list if any of the ``varied`` policy fields affects money, otherwise an empty list."""
-    return [SHORT_RUN_NOTE] if MONEY_FIELDS.intersection(varied) else []
 
 
 def find_reaction_warnings(behaviour: Behaviour, variants: Sequence[Variant], varied: Iterable[str]) -> list[str]:

@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 import typer
 
 from dispatcher.measures.units import format_value
+from load_tests.experiments.assumptions import format_assumptions, list_assumptions
 from load_tests.experiments.comparison import SERVICE_PARTS
 from load_tests.experiments.days import count_requests_by_day, parse_time_zone, prepare_day_experiment
 from load_tests.experiments.design import Experiment, plan_runs
@@ -33,7 +34,6 @@ from load_tests.experiments.preparing import (
     parse_variants,
     prepare_experiment,
 )
-from load_tests.experiments.reactions import describe_reactions, find_varied_fields, list_caveats
 from load_tests.experiments.report.headlines import format_headlines, format_table
 from load_tests.experiments.workers import Workers
 from load_tests.simulation.instances.instance_replay import INSTANCE_FORMATS, replay_instance, show_result
@@ -196,9 +196,7 @@ def replay(
                 days = _replay_days(experiment, trace, zone, out, workers, report)
             _print_days(days, out, as_json)
             if not as_json:
-                for text in list_caveats(find_varied_fields(experiment.variants)):
-                    typer.echo(text)
-                typer.echo(f"Reactions: {describe_reactions(experiment.behaviour, experiment.variants)}.")
+                typer.echo(format_assumptions(list_assumptions(experiment, trace)))
             return
 
         with open_workers(processes, ray) as workers, progress_bar("Replaying") as report:

@@ -21,6 +21,7 @@ from dispatcher.core.plugins import NO_PLUGINS, Plugins
 from dispatcher.measures import Window
 from dispatcher.measures.units import Part, Unit, format_value
 from gig.v1 import policy_pb2 as policy_pb
+from load_tests.experiments.assumptions import build_assumptions_section, format_assumptions, list_assumptions
 from load_tests.experiments.comparison import mean_of_known
 from load_tests.experiments.design import Experiment, Run, Variant, plan_runs
 from load_tests.experiments.options import BehaviourName, Out, Processes, Ray, TracePath, WindowText, open_workers
@@ -35,9 +36,7 @@ from load_tests.experiments.preparing import (
 from load_tests.experiments.reactions import (
     PAY_FIELDS,
     PRICE_FIELDS,
-    describe_reactions,
     find_reaction_warnings,
-    list_caveats,
     list_reactions,
 )
 from load_tests.experiments.report import figures
@@ -54,7 +53,6 @@ from load_tests.simulation.replay.window import (
     serialise_window,
 )
 from load_tests.traces.errors import exit_on_trace_error
-from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import Trace, read_trace
 from services.analysis.page import CaptionedChart, Page, Row, Section, write_page
@@ -145,9 +143,10 @@ def run_sweep(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallbac
         rows = _run_points(sweep, build_grid(sweep.parameters), out, workers, report)
 
     points = pl.DataFrame(rows).with_columns(pl.Series("efficient", mark_efficient(rows)))
-    window = sweep.describe_window(read_trace(sweep.trace))
+    trace = read_trace(sweep.trace)
+    window = sweep.describe_window(trace)
     (out / "points.parquet").write_bytes(to_parquet(points.to_arrow(), window))
-    _write_frontier(sweep, points, window, out / "frontier.html")
+    _write_frontier(sweep, trace, points, out / "frontier.html")
     return points
 
 
@@ -271,9 +270,9 @@ def _format_results(point: dict[str, Any], currency: str) -> list[str]:
     return cells
 
 
-def _write_frontier(sweep: Sweep, points: pl.DataFrame, window: WindowData, path: Path) -> None:
+def _write_frontier(sweep: Sweep, trace: Trace, points: pl.DataFrame, path: Path) -> None:
     """Write the HTML report, with frontier charts and a table of all points sorted by wait time."""
-    metadata = read_metadata(sweep.trace / METADATA_FILE)
+    metadata = trace.metadata
     names = [parameter.path for parameter in sweep.parameters]
     columns = (*names, *HEADINGS, "efficient")
     currency = sweep.policy.currency_code
@@ -292,11 +291,10 @@ def _write_frontier(sweep: Sweep, points: pl.DataFrame, window: WindowData, path
         lead=LEAD,
         facts=[
             ("trace", f"{metadata.name}: {metadata.source}"),
-            ("window", window["text"]),
+            ("window", sweep.describe_window(trace)["text"]),
             ("policy", sweep.name),
             ("varied", "; ".join(names)),
             ("behaviour", f"{sweep.behaviour.name}: {sweep.behaviour.description}"),
-            ("reactions", describe_reactions(sweep.behaviour, base_variants)),
             *(
                 ("warning", text)
                 for text in find_reaction_warnings(sweep.behaviour, base_variants, sweep.varied_fields)
@@ -315,7 +313,7 @@ def _write_frontier(sweep: Sweep, points: pl.DataFrame, window: WindowData, path
             if name != "hourly"
         ],
         sections=[Section("Settings", "Ordered by wait.", columns, rows)],
-        caveats=list_caveats(sweep.varied_fields),
+        headlines=[build_assumptions_section(list_assumptions(sweep.unchanged, trace, varied=sweep.varied_fields))],
     )
     write_page(page, path)
 
@@ -385,16 +383,16 @@ def sweep(
             points = run_sweep(plan, out, workers, report)
 
     measured = plan.describe_window(trace)
+    assumptions = list_assumptions(plan.unchanged, trace, varied=plan.varied_fields)
     if as_json:
         reactions = list_reactions(plan.behaviour, [variant])
-        print(json.dumps({"points": points.to_dicts(), "window": measured, "reactions": reactions}))
+        about = {"window": measured, "reactions": reactions, "assumptions": assumptions}
+        print(json.dumps({"points": points.to_dicts(), **about}))
         return
 
     _print_efficient(f"{plan.name} on {trace.metadata.name}: efficient settings", plan, points)
-    for text in list_caveats(plan.varied_fields):
-        typer.echo(text)
     typer.echo(f"Window: {measured['text']}.")
-    typer.echo(f"Reactions: {describe_reactions(plan.behaviour, [variant])}.")
+    typer.echo(format_assumptions(assumptions))
     typer.echo(f"{points.height} settings tried. Report: {out / 'frontier.html'}")
 
 

@@ -23,7 +23,7 @@ from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
 from load_tests.traces.generated import DEFAULT_SEED, generate_day
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import open_trace
-from load_tests.traces.source import TraceMetadata, TraceSource
+from load_tests.traces.source import SAMPLE_WARNING, TraceMetadata, TraceSource
 from load_tests.traces.writing import build_sampler, write_trace
 from services.cli import options
 from services.cli.output import print_table
@@ -127,8 +127,11 @@ def sample(
     with exit_on_trace_error(), progress_bar(f"Sampling {path.name}") as report:
         replaced = _check_output(out, path)
         source = open_trace(path, build_read_options(zones, seed, since, until), format_name, report)
+        metadata = replace(source.metadata, sampled_share=source.metadata.sampled_share * share)
+        source = replace(source, metadata=metadata)
         request_count = write_trace(source, out, build_sampler(share, seed), needs_requests=True)
     _print_written(source, request_count, out, replaced)
+    typer.echo(SAMPLE_WARNING)
 
 
 @trace.command()

@@ -57,6 +57,7 @@ class TraceMetadata:
         shifts_recorded: Whether the recorded shifts are complete. If so, a trace without shifts has no couriers;
             otherwise, its shifts are drawn from a model.
         judge: The benchmark rules that apply to replays, or None.
+        sampled_share: The fraction of the original requests and couriers that `gig trace sample` kept.
     """
 
     name: str
@@ -69,6 +70,13 @@ class TraceMetadata:
     waits_recorded: bool = True
     shifts_recorded: bool = False
     judge: Judge | None = None
+    sampled_share: float = 1.0
+
+
+SAMPLE_WARNING = (
+    "A thinner fleet lengthens waits and lowers hourly earnings. For these, replay a shorter period of the whole trace,"
+    " with --since and --until."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

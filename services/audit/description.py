@@ -24,6 +24,8 @@ MAX_SPEED_RATIO = 1.35
 MIN_SPEED_KMH = 3
 MAX_SPEED_KMH = 120
 
+SHARES = ("take_rate", "take_rate_on_trips", "tip_share")
+
 Figures = Mapping[str, Any]
 
 
@@ -39,7 +41,7 @@ FIGURES = {
     "median_pay": PAY.median(),
     "pay_per_km": _divide_totals(PAY, KM),
     "pay_per_hour": _divide_totals(PAY, HOURS),
-    "take_rate": 1 - _divide_totals(PAY, FARE),
+    "take_rate_on_trips": 1 - _divide_totals(PAY, FARE),
     "tip_share": _divide_totals(TIP, PAY + TIP),
     "km": KM.mean(),
     "minutes": 60 * HOURS.mean(),
@@ -53,7 +55,7 @@ class Description:
 
     Attributes:
         currency: An ISO 4217 code, or empty if it is unknown.
-        overall: The ``FIGURES`` across all trips.
+        overall: The ``FIGURES`` across all trips, plus the ``take_rate`` after all pay, which only a log gives.
         by_length: The same for each distance quintile, plus its ``min_km`` and ``max_km``.
         trend: The same for each ``period``, plus its ``start`` and a ``pay_index`` for similar trips (first = 100).
         excluded: The number of excluded trips, by reason.
@@ -73,7 +75,7 @@ class Description:
         value = figures[key]
         if value is None:
             return "–"
-        if key in ("take_rate", "tip_share"):
+        if key in SHARES:
             return f"{100 * value:.1f} %"
         if key.startswith(("pay_per_", "median_pay")):
             return format_amount(value, self.currency)
@@ -87,7 +89,8 @@ class Description:
             "median_pay": "Median pay per trip",
             "pay_per_km": "Pay per km on a trip",
             "pay_per_hour": "Pay per hour on a trip",
-            "take_rate": "Take rate (1 − pay / fare)",
+            "take_rate": "Take rate (after all pay, with wages and top-ups)",
+            "take_rate_on_trips": "Take rate on trips (1 − pay / fare)",
             "tip_share": "Tips, as a share of pay and tips",
         }
         known = [key for key in labels if self.overall[key] is not None]
@@ -107,7 +110,7 @@ def describe_pay(observations: Observations) -> Description:
 
     fifths = trips.filter(KM > 0).group_by(fifth=(KM.rank("min") - 1) * 5 // pl.len())
     by_length = fifths.agg(min_km=KM.min(), max_km=KM.max(), **FIGURES).sort("fifth").drop("fifth")
-    overall = trips.select(**FIGURES).row(0, named=True)
+    overall = trips.select(**FIGURES).row(0, named=True) | {"take_rate": observations.take_rate}
     period, trend = _compute_trend(trips.drop_nulls("make_time"))
     return Description(
         currency=observations.currency,

@@ -17,6 +17,8 @@ from dispatcher.log.files import read_log, replay_error
 from dispatcher.market import Market, Round, queries
 from dispatcher.market.job_model.stops import FIRST
 from dispatcher.market.state.quarantine import QuarantinedItems
+from dispatcher.measures import Measures
+from dispatcher.measures.catalogue.monetisation.take_rate import compute_take_rate
 from dispatcher.measures.records.window import WHOLE_LOG, Window
 from dispatcher.pricing.prices import STOPS, get_applied_surge
 from dispatcher.pricing.tariffs import PARCELS, URGENT, WEIGHT, ZONE, is_flat
@@ -77,6 +79,8 @@ class LogObserver:
         self._market = market
         self._window = window
         self._is_simulated = False
+        # Measures cannot start in the middle of a log.
+        self._measures = None if market.sequence else Measures(window=window)
         self._offers = _TableBuilder(OFFERS)
         self._candidates = _TableBuilder(CANDIDATES)
         self._trips: dict[str, Row] = {}
@@ -100,7 +104,9 @@ class LogObserver:
 
         trips = pl.DataFrame(list(self._trips.values()), {"job_id": pl.String, **TRIPS})
         policy = queries.policy(self._market)
+        money = self._measures.records.money if self._measures else None
         return Observations(
+            take_rate=compute_take_rate(money.net_fares, money.pay_without_tips()) if money else None,
             trips=trips.drop("job_id"),
             offers=self._offers.build().update(trips.select("job_id", "tip_minor_units"), on="job_id"),
             candidates=self._candidates.build(),
@@ -119,6 +125,8 @@ class LogObserver:
                 self._observe_event(event, exclusions)
                 self._market.apply([event])
                 self._observe_trip(event)
+                if self._measures:
+                    self._measures.apply(event)
             except Exception as error:  # a damaged event can raise any exception
                 raise replay_error(self._market.market_id, event, error) from error
 

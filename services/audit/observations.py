@@ -95,6 +95,7 @@ class Observations:
         has_all_offers: False if declined offers may be missing, as in a list of completed trips.
         is_simulated: Whether the data are known to come from a replay or a demo.
         currency: An ISO 4217 code, or empty if it is unknown.
+        take_rate: The measure "Take rate", which includes wages and top-ups, or None without a whole event log.
         notes: What was skipped or assumed when reading the input.
     """
 
@@ -105,6 +106,7 @@ class Observations:
     is_simulated: bool = False
     currency: str
     time_zone: str
+    take_rate: float | None = None
     notes: Sequence[str] = ()
 
     def write_tables(self, folder: Path) -> None:

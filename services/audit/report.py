@@ -13,14 +13,15 @@ from rich.text import Text
 
 from dispatcher.core.money import get_minor_units_per_unit
 from services.analysis.page import CaptionedChart, Page, Row, Section
-from services.audit.description import Description, Figures
+from services.audit.description import SHARES, Description, Figures
 from services.audit.observations import format_counts
 from services.audit.results import Audit, Verdict, get_title
 from services.cli.output import print_table
 
 PAY_NOTE = (
     "Pay is before costs and excludes tips. Waiting and driving to pickups are not counted, so pay per hour is not a"
-    " wage. If fares include taxes or tolls, the take rate overstates the platform's share."
+    " wage. The take rate on trips omits wages and top-ups. If fares include taxes or tolls, it overstates the"
+    " platform's share."
 )
 TREND_NOTE = "The pay index compares trips of equal distance, duration and, if known, time of day. It starts at 100."
 CAVEAT = (
@@ -38,7 +39,7 @@ BY_LENGTH = {
     "pay_per_trip": "pay per trip",
     "pay_per_km": "pay per km",
     "pay_per_hour": "pay per hour",
-    "take_rate": "take rate",
+    "take_rate_on_trips": "take rate on trips",
     "tip_share": "share of tips",
 }
 BY_PERIOD = {
@@ -47,7 +48,7 @@ BY_PERIOD = {
     "km": "mean km",
     "minutes": "mean minutes",
     "speed_kmh": "median km/h",
-    "take_rate": "take rate",
+    "take_rate_on_trips": "take rate on trips",
 }
 SYMBOLS = {Verdict.FOUND: "circle", Verdict.NOT_FOUND: "circle-open", Verdict.TOO_LITTLE_DATA: "x-thin-open"}
 BLUE = "#0072B2"
@@ -174,7 +175,7 @@ def _draw_description(description: Description) -> list[CaptionedChart]:
             draw(x=list(rows), y=values, text=texts, hoverinfo="x+text", marker_color=BLUE, cliponaxis=False, **cell)
             figure.update_yaxes(
                 title=description.currency if is_money else None,
-                tickformat=".0%" if key in ("take_rate", "tip_share") else None,
+                tickformat=".0%" if key in SHARES else None,
                 autorangeoptions_include=[90, 110] if key == "pay_index" else 0,
                 **cell,
             )

@@ -6,14 +6,10 @@ from dataclasses import replace
 
 import polars as pl
 
+from load_tests.experiments.assumptions import build_assumptions_section
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import Experiment
-from load_tests.experiments.reactions import (
-    describe_reactions,
-    find_reaction_warnings,
-    find_varied_fields,
-    list_caveats,
-)
+from load_tests.experiments.reactions import find_reaction_warnings, find_varied_fields
 from load_tests.experiments.report import figures
 from load_tests.experiments.report.headlines import HEADLINES, build_main_sections, build_sections
 from load_tests.traces.formats.parquet import METADATA_FILE, read_metadata
@@ -51,15 +47,14 @@ def build_report_page(experiment: Experiment, findings: Findings) -> Page:
             ("window", findings.window["text"]),
             ("policies", ", ".join(labels)),
             ("behaviour", f"{behaviour.name}: {behaviour.description}"),
-            ("reactions", describe_reactions(behaviour, variants)),
             ("seeds", f"{len(seeds)} ({seeds[0]} to {seeds[-1]}), the same for every policy"),
             ("requests refused", refusals or "none"),
             ("hash of all logs and measures", findings.sha256),
         ],
-        headlines=build_main_sections(experiment, findings),
+        headlines=[*build_main_sections(experiment, findings), build_assumptions_section(findings.assumptions)],
         charts=[*_draw_intervals(findings, labels), *audit_charts, *_draw_charts(findings, labels)],
         sections=[*audit_sections, *all_measures],
-        caveats=[*list_caveats(varied), *(f"Warning: {text}" for text in warnings)],
+        caveats=[f"Warning: {text}" for text in warnings],
     )
 
 

@@ -10,9 +10,9 @@ import pyarrow as pa
 import pyarrow.compute as pc
 
 from dispatcher.core.formatting import pluralise
+from load_tests.experiments.assumptions import TITLE, format_assumptions
 from load_tests.experiments.comparison import Findings
 from load_tests.experiments.design import Experiment
-from load_tests.experiments.reactions import describe_reactions, find_varied_fields, list_caveats
 from load_tests.experiments.report.measure_rows import build_difference_rows, build_value_rows
 from services.analysis.page import Row, Section
 
@@ -53,6 +53,7 @@ TEMPLATE = """
 </table>{% endfor %}{% endmacro %}
 <div>{{ tables(main) }}
 <p>{% for note in notes %}{{ note }}<br>{% endfor %}</p>
+<b>{{ assumed }}</b><ul>{% for line in assumptions %}<li>{{ line }}</li>{% endfor %}</ul>
 <details><summary>All measures</summary>{{ tables(every) }}</details></div>
 """
 
@@ -60,7 +61,8 @@ TEMPLATE = """
 def format_headlines(experiment: Experiment, findings: Findings) -> str:
     """Format a table comparing each variant with the baseline, plus notes. A star marks intervals that exclude zero."""
     tables = [format_table(section) for section in build_main_sections(experiment, findings)]
-    return "\n\n".join([*tables, "\n".join(_build_notes(experiment, findings, "A star"))])
+    notes = "\n".join(_build_notes(experiment, findings, "A star"))
+    return "\n\n".join([*tables, notes, format_assumptions(findings.assumptions)])
 
 
 def render_headlines_html(experiment: Experiment, findings: Findings) -> str:
@@ -68,6 +70,8 @@ def render_headlines_html(experiment: Experiment, findings: Findings) -> str:
     return jinja2.Template(TEMPLATE, autoescape=True).render(
         main=build_main_sections(experiment, findings),
         notes=_build_notes(experiment, findings, "Bold type"),
+        assumed=TITLE,
+        assumptions=findings.assumptions,
         every=build_sections(findings, [variant.label for variant in experiment.variants]),
     )
 
@@ -121,10 +125,8 @@ def _build_notes(experiment: Experiment, findings: Findings, mark: str) -> list[
         means += " Shares differ by percentage points (pt)."
 
     return [
-        *list_caveats(find_varied_fields(experiment.variants)),
         means,
         f"Window: {findings.window['text']}.",
-        f"Reactions: {describe_reactions(experiment.behaviour, experiment.variants)}.",
         *(f"Requests refused, {reason}: {count:,}" for reason, count in findings.refused.items()),
     ]
 

@@ -11,6 +11,8 @@ from dispatcher.core.errors import DispatchError
 from dispatcher.core.times import duration_us
 from dispatcher.market import queries
 from dispatcher.market.job_model.stops import due_pickup_us
+from dispatcher.market.rounds.availability import RESOLUTION
+from geo.positions.cells import cell_at
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest, QuoteJobRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
@@ -23,6 +25,9 @@ from load_tests.simulation.replay.day import KINDS
 from load_tests.simulation.replay.scenario import Scenario
 from load_tests.simulation.replay.working_hours import Outlook
 from load_tests.traces.actions import Quote
+
+# Estimating a wait scans the whole fleet, so clients in the same area share one estimate for this long.
+ESTIMATE_LIFETIME_US = 10_000_000
 
 
 class ClientRequests:
@@ -57,6 +62,8 @@ class ClientRequests:
         self._scenario = scenario
         self._requests = scenario.day.requests
 
+        # When each wait estimate expires, and its value in seconds, keyed by cell and job kind.
+        self._estimates: dict[tuple[int, int], tuple[int, float | None]] = {}
         self._next_row = 0
         # The earliest due pickup time among unassigned jobs, and when that value was cached.
         self._first_waiting_us = NEVER
@@ -159,9 +166,12 @@ class ClientRequests:
         simulation = self._simulation
         kind = job.kind
         pickup = job.stops[0].place.position
-        wait_s = simulation.market.estimate_availability(
-            pickup, kind, simulation.collect_position_updates(now), now
-        ).wait_s
+        area = cell_at(pickup.latitude, pickup.longitude, RESOLUTION), kind
+        expires_us, wait_s = self._estimates.get(area, (now, None))
+        if now >= expires_us:
+            positions = simulation.collect_position_updates(now)
+            wait_s = simulation.market.estimate_availability(pickup, kind, positions, now).wait_s
+            self._estimates[area] = now + ESTIMATE_LIFETIME_US, wait_s
 
         is_ordered = self._population.will_order(row, job, outlook.baseline.amount(FARE, row, job), wait_s, now)
         outlook.add_request(is_ordered)

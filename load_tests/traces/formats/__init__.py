@@ -17,7 +17,6 @@ from load_tests.traces.source import Format, TraceMetadata
 # Formats are tried in this order.
 FORMATS: tuple[Format, ...] = (
     ParquetFormat(),
-    EventLogFormat(),
     MdrpFormat(),
     CargoFormat(),
     ElemeFormat(),
@@ -30,6 +29,7 @@ FORMATS: tuple[Format, ...] = (
     ChicagoFormat(),
     PlainCsvFormat(),
     WorkerArchiveFormat(),
+    EventLogFormat(),  # Last, because recognising a log by its content loads the whole market.
 )
 
 

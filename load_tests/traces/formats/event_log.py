@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -45,7 +46,18 @@ and how long the courier had been free. Quotes, ratings, contests and reviews ar
 
     def recognises(self, path: Path) -> bool:
         """Return whether the path appears to be in this format."""
-        return path.is_file() and path.name.endswith((".log", ".log.gz"))
+        if not path.is_file():
+            return False
+        if path.name.endswith((".log", ".log.gz")):
+            return True
+
+        from dispatcher.log.files import LogFileError, read_log
+
+        # `gig log export` accepts any file name.
+        try:
+            return any(event.HasField("market_opened") for event in islice(read_log(path), 1))
+        except LogFileError:
+            return False
 
     def open(self, path: Path, options: ReadOptions, report: ProgressCallback) -> TraceSource:  # noqa: ARG002 - no zones
         """Open the trace. Raise TraceError if it is unreadable or invalid."""

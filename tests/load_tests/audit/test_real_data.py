@@ -61,7 +61,7 @@ def test_the_new_york_trips_are_described_with_the_layout_in_the_guide(layout: P
 
     result = research.audit(path, layout=layout)
 
-    check_figures(result, expected | {"take_rate": 1 - pay / fares})
+    check_figures(result, expected | {"take_rate_on_trips": 1 - pay / fares})
     assert not result.description.warnings
 
 
@@ -75,7 +75,7 @@ def test_shuffled_take_rates_give_no_finding_and_do_not_vary_with_trip_length(la
     result = research.audit(shuffled, layout=layout)
 
     assert all(finding.verdict != "found" for finding in result.findings.values())
-    by_length = [row["take_rate"] for row in result.description.by_length]
+    by_length = [row["take_rate_on_trips"] for row in result.description.by_length]
     assert by_length == pytest.approx([take_rates.mean()] * 5, abs=0.03)
 
 
@@ -94,7 +94,9 @@ def test_the_paris_archive_is_described() -> None:
     tips = add_up([line for line in lines if line["category"] == "tip"], "amount_local")
     expected = compute_figures(trips, pay, tips, "trip_distance_miles", "trip_duration_seconds")
 
-    check_figures(research.audit(path), expected | {"take_rate": 1 - pay / add_up(trips, "original_fare_local")}, 1e-3)
+    check_figures(
+        research.audit(path), expected | {"take_rate_on_trips": 1 - pay / add_up(trips, "original_fare_local")}, 1e-3
+    )
 
 
 @pytest.mark.full

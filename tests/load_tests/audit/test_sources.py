@@ -62,7 +62,7 @@ def test_a_workers_archive_is_described_with_its_tips_but_not_tested(tmp_path: P
 
     overall = result.description.overall
     assert overall["trips"] == len(work.pays)
-    assert overall["take_rate"] == pytest.approx(1 - sum(work.pays) / sum(work.fares))
+    assert overall["take_rate_on_trips"] == pytest.approx(1 - sum(work.pays) / sum(work.fares))
     assert overall["tip_share"] == pytest.approx(tips / (sum(work.pays) + tips))
     assert all("declined offers" in finding.summary for finding in result.findings.values())
 

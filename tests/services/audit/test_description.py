@@ -33,8 +33,10 @@ def test_each_figure_uses_the_completed_trips_that_have_its_columns() -> None:
 
     pay = {"pay_per_trip": 1200, "median_pay": 900, "pay_per_km": 250, "pay_per_hour": 3600}
     trips = {"trips": 3, "km": 3, "minutes": 20, "speed_kmh": 12}
-    assert description.overall == pytest.approx({**pay, **trips, "take_rate": 0.25, "tip_share": 0.1})
-    assert [row["take_rate"] for row in description.by_length] == pytest.approx([0.4, 0.1])
+    assert description.overall == pytest.approx(
+        {**pay, **trips, "take_rate": None, "take_rate_on_trips": 0.25, "tip_share": 0.1}
+    )
+    assert [row["take_rate_on_trips"] for row in description.by_length] == pytest.approx([0.4, 0.1])
     assert description.excluded == {"no pay": 1}
 
 

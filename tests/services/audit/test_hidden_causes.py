@@ -60,4 +60,4 @@ def test_blank_cells_and_a_typing_error_do_not_hide_a_pay_cut(offers, name: str,
 @pytest.mark.parametrize("sign", [1, -1])
 def test_a_commission_is_deducted_whichever_sign_it_has(sign: int) -> None:
     trips = pl.DataFrame({"fare": [10, 20], "commission": [2.5 * sign, 5 * sign]})
-    assert research.audit(trips).description.overall["take_rate"] == 0.25
+    assert research.audit(trips).description.overall["take_rate_on_trips"] == 0.25

@@ -70,7 +70,7 @@ def test_a_block_after_a_decline_is_reported_as_a_number_of_offers() -> None:
 def test_a_rising_take_rate_is_described_without_a_finding() -> None:
     result = audit("rising_take_rate")
 
-    take_rates = [row["take_rate"] for row in result.description.by_length]
+    take_rates = [row["take_rate_on_trips"] for row in result.description.by_length]
     assert min(np.diff(take_rates)) > 0.005
     assert not select(result, "found")
 
