@@ -41,8 +41,8 @@ def list_assumptions(
         varied: Policy fields that are varied, in addition to those that differ between the variants.
     """
     lines = []
-    if trace.metadata.format == "generated":
-        lines.append("Trace: its requests and shifts are generated, so no result describes a real city. Pass records.")
+    if trace.metadata.format == "generated" or trace.metadata.is_simulated:
+        lines.append("Trace: simulated, so no result describes a real city. Replay recorded trips instead.")
     if trace.metadata.sampled_share < 1:
         lines.append(f"Sample: {100 * trace.metadata.sampled_share:.3g} % of requests and couriers. {SAMPLE_WARNING}")
     if not trace.has_recorded_shifts:
@@ -88,7 +88,7 @@ def _describe_shifts(experiment: Experiment, trace: Trace, findings: Findings | 
     margin = model.chains.margin_minutes
     yield (
         f"Shifts: inferred from the trips, with a margin of {margin:g} min online before the first and after the last."
-        f" {effect} fit the margin with gig calibrate --published hours=NUMBER."
+        f" Such a fleet is never short. {effect} fit the margin with gig calibrate --published hours=NUMBER."
     )
     if findings is not None:
         roster = build_modelled_roster(model, 0, trace, build_travel_model(trace))
@@ -129,8 +129,8 @@ def _describe_speeds(experiment: Experiment, trace: Trace) -> Iterator[str]:
     if has_default_speed(build_travel_model(trace)):
         speed = "the road network's speeds, without traffic" if experiment.roads else f"{SPEED_MPS} m/s (20 km/h)"
         yield (
-            f"Speeds: cars drive at {speed}, because the trace has fewer than {MIN_TRIPS} trip durations. All times,"
-            " prices and earnings rest on this. Add the columns recorded_pickup_time and recorded_dropoff_time."
+            f"Speeds: cars drive at {speed}, because the trace has fewer than {MIN_TRIPS} trip durations. Times,"
+            " distances, prices and earnings rest on this. Add recorded_pickup_time and recorded_dropoff_time."
         )
     yield from (f"Speeds: {warning}" for warning in find_unfitted_hours(trace, trace))
 

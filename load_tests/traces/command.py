@@ -127,8 +127,9 @@ def sample(
     with exit_on_trace_error(), progress_bar(f"Sampling {path.name}") as report:
         replaced = _check_output(out, path)
         source = open_trace(path, build_read_options(zones, seed, since, until), format_name, report)
-        metadata = replace(source.metadata, sampled_share=source.metadata.sampled_share * share)
-        source = replace(source, metadata=metadata)
+        if source.metadata.sampled_share < 1:
+            raise TraceError(f"{path}: is already a sample; sample the original trace with a smaller --share")
+        source = replace(source, metadata=replace(source.metadata, sampled_share=share))
         request_count = write_trace(source, out, build_sampler(share, seed), needs_requests=True)
     _print_written(source, request_count, out, replaced)
     typer.echo(SAMPLE_WARNING)

@@ -57,6 +57,7 @@ class TraceMetadata:
         shifts_recorded: Whether the recorded shifts are complete. If so, a trace without shifts has no couriers;
             otherwise, its shifts are drawn from a model.
         judge: The benchmark rules that apply to replays, or None.
+        is_simulated: Whether the trace comes from the log of a replay or a demo.
         sampled_share: The fraction of the original requests and couriers that `gig trace sample` kept.
     """
 
@@ -70,6 +71,7 @@ class TraceMetadata:
     waits_recorded: bool = True
     shifts_recorded: bool = False
     judge: Judge | None = None
+    is_simulated: bool = False
     sampled_share: float = 1.0
 
 

@@ -91,10 +91,12 @@ class _LogReader:
     def read_metadata(self) -> TraceMetadata:
         """Read the metadata from the log's first events."""
         market_id = ""
+        is_simulated = False
         policy = policy_pb.Policy()
         for event in self._read_events():
             if event.HasField("market_opened"):
                 market_id = event.market_opened.market_id
+                is_simulated = event.market_opened.simulated
             if event.HasField("policy_set"):
                 policy = event.policy_set.policy
                 break
@@ -118,6 +120,7 @@ class _LogReader:
             time_zone=policy.time_zone,
             plane=plane,
             shifts_recorded=True,
+            is_simulated=is_simulated,
         )
 
     def read_batches(self) -> Iterator[pa.Table]:
