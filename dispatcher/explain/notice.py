@@ -50,6 +50,29 @@ def build_short_notice(
     return [" ".join(sentences) for sentences in _build_topics(policy, language, is_mixed, today)]
 
 
+def describe_prices(policy: policy_pb.Policy, language: Language, today: str) -> list[str]:
+    """Return paragraphs about fares, pay and surge limits, for operators. ``today`` is an ISO 8601 date."""
+    fares = []
+    for tariff in policy.fares:
+        kind = language.gettext(format_choice(types_pb.JobKind, tariff.kind))
+        times = [_describe_times(tariff, kind, language)] if tariff.name or is_timed(tariff) else []
+        rates = _describe_rates(tariff, policy.currency_code, language)
+        cost = language.gettext("Before any extras, each {kind} costs {rates}.", kind=kind, rates=rates)
+        fares.append([*times, cost])
+
+    surge = language.gettext("There is no surge.")
+    if policy.HasField("surge"):
+        surge = language.gettext(
+            "The surge multiplier stays between {low} and {high}. Couriers get {share} of the surge.",
+            low=quantities.format_percent(policy.surge.floor_percent, language),
+            high=quantities.format_percent(policy.surge.cap_percent, language),
+            share=quantities.format_percent(policy.surge.pass_through_basis_points / 100, language),
+        )
+
+    topics = [*fares, *_build_pay_topics(policy, language, is_mixed=False, today=today), [surge]]
+    return [" ".join(sentences) for sentences in topics]
+
+
 def find_changed_sentences(
     before: policy_pb.Policy,
     after: policy_pb.Policy,
@@ -323,18 +346,7 @@ def _describe_tariff(tariff: policy_pb.Tariff, policy: policy_pb.Policy, languag
     elif any(other.kind == tariff.kind and is_timed(other) for other in policy.pays):
         yield language.gettext("For every other {kind}:", kind=kind)
 
-    parts = []
-    for name, term in TRIP_TERMS.items():
-        if rate := getattr(tariff, name):
-            parts.append(language.gettext(term.words, amount=format_amount(rate, currency, language)))
-    rates = language.gettext(" plus ").join(parts)
-
-    minimum = format_amount(tariff.minimum, currency, language)
-    if not rates:
-        rates = minimum
-    elif tariff.minimum:
-        rates = language.gettext("{rates}, and at least {amount}", rates=rates, amount=minimum)
-
+    rates = _describe_rates(tariff, currency, language)
     if policy.HasField("surge"):
         yield language.gettext("Before surge and tips, each {kind} pays {rates}.", kind=kind, rates=rates)
     else:
@@ -367,6 +379,21 @@ def _describe_tariff(tariff: policy_pb.Tariff, policy: policy_pb.Policy, languag
                 start=_describe_waiting_start(remove_free_waiting(tariff), language),
                 time=language.duration(ESTIMATE_HOLDS_US / SECOND),
             )
+
+
+def _describe_rates(tariff: policy_pb.Tariff, currency: str, language: Language) -> str:
+    parts = []
+    for name, term in TRIP_TERMS.items():
+        if rate := getattr(tariff, name):
+            parts.append(language.gettext(term.words, amount=format_amount(rate, currency, language)))
+    rates = language.gettext(" plus ").join(parts)
+
+    minimum = format_amount(tariff.minimum, currency, language)
+    if not rates:
+        rates = minimum
+    elif tariff.minimum:
+        rates = language.gettext("{rates}, and at least {amount}", rates=rates, amount=minimum)
+    return rates
 
 
 def _describe_times(tariff: policy_pb.Tariff, kind: str, language: Language) -> str:

@@ -178,8 +178,6 @@ def _describe_next_reservation(offer: offer_pb.Offer, language: Language) -> str
 
 def _explain_choice(offer: offer_pb.Offer, language: Language) -> str:
     reason = offer.reason
-    considered = reason.couriers_considered
-    eligible = reason.couriers_eligible
     better_matches = [other for other in reason.alternatives if other.cost < reason.cost]
 
     if offer.wave_size:
@@ -187,35 +185,32 @@ def _explain_choice(offer: offer_pb.Offer, language: Language) -> str:
             "You were {away} from the pickup. {wave} couriers got this offer at the same time, and the first to accept "
             "gets the job."
         )
-    elif considered <= 1:
+    elif reason.couriers_considered <= 1:
         message = N_("You were the only available courier, {away} from the pickup.")
-    elif eligible <= 1:
+    elif was_only_candidate(reason):
         message = N_(
             "You were the only one of {considered} available couriers who could take this job, {away} from the pickup."
         )
     elif reason.matcher:
-        message = N_(
-            "The operator's own algorithm {matcher} chose you from {eligible} couriers who could take this job, {away} "
-            "from the pickup."
-        )
+        message = N_("The operator's own algorithm {matcher} chose you, {away} from the pickup.")
     elif not better_matches:
-        message = N_("You were the best match of {eligible} couriers who could take this job, {away} from the pickup.")
+        message = N_("You were the best match for this job, {away} from the pickup.")
     else:
-        message = N_(
-            "You were {away} from the pickup. Of {eligible} couriers who could take this job, {better} matched it "
-            "better; {busy} of them got other jobs in the same round."
-        )
+        message = N_("You were {away} from the pickup. Choosing you worked best for all the waiting jobs together.")
 
     return language.gettext(
         message,
         away=format_duration(duration_us(offer.pickup_duration)),
         matcher=reason.matcher,
         wave=offer.wave_size,
-        considered=considered,
-        eligible=eligible,
-        better=len(better_matches),
-        busy=sum(1 for other in better_matches if other.chosen_for_job_id),
+        considered=reason.couriers_considered,
     )
+
+
+def was_only_candidate(reason: offer_pb.OfferReason) -> bool:
+    """Return whether nobody else could take the job. The matcher does not check couriers beyond its shortlist."""
+    has_shortlist = any(count.removed for count in reason.gates if count.gate == offer_pb.ELIGIBILITY_FILTER_NEAREST)
+    return reason.couriers_eligible <= 1 and not has_shortlist
 
 
 def explain_reservation_end(body: events_pb.ReservationEnded, language: Language = ENGLISH) -> str:

@@ -7,18 +7,18 @@ from gig.v1 import offer_pb2 as offer_pb
 
 _DIRECTIONS = {
     offer_pb.DIRECTION_UNSPECIFIED: N_("near the pickup"),
-    offer_pb.DIRECTION_NORTH: N_("about {km} km north of the pickup"),
-    offer_pb.DIRECTION_NORTH_EAST: N_("about {km} km north-east of the pickup"),
-    offer_pb.DIRECTION_EAST: N_("about {km} km east of the pickup"),
-    offer_pb.DIRECTION_SOUTH_EAST: N_("about {km} km south-east of the pickup"),
-    offer_pb.DIRECTION_SOUTH: N_("about {km} km south of the pickup"),
-    offer_pb.DIRECTION_SOUTH_WEST: N_("about {km} km south-west of the pickup"),
-    offer_pb.DIRECTION_WEST: N_("about {km} km west of the pickup"),
-    offer_pb.DIRECTION_NORTH_WEST: N_("about {km} km north-west of the pickup"),
+    offer_pb.DIRECTION_NORTH: N_("north of the pickup"),
+    offer_pb.DIRECTION_NORTH_EAST: N_("north-east of the pickup"),
+    offer_pb.DIRECTION_EAST: N_("east of the pickup"),
+    offer_pb.DIRECTION_SOUTH_EAST: N_("south-east of the pickup"),
+    offer_pb.DIRECTION_SOUTH: N_("south of the pickup"),
+    offer_pb.DIRECTION_SOUTH_WEST: N_("south-west of the pickup"),
+    offer_pb.DIRECTION_WEST: N_("west of the pickup"),
+    offer_pb.DIRECTION_NORTH_WEST: N_("north-west of the pickup"),
 }
 
 
 def format_rough_place(place: offer_pb.RoughPlace, language: Language = ENGLISH) -> str:
-    """Format an approximate location, with its zone if any: "Queens, about 21 km south-east of the pickup"."""
-    direction = language.gettext(_DIRECTIONS[place.direction], km=place.distance_km)
+    """Format an approximate location, with its zone if any: "Queens, south-east of the pickup"."""
+    direction = language.gettext(_DIRECTIONS[place.direction])
     return f"{place.zone}, {direction}" if place.zone else direction

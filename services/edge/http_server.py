@@ -166,7 +166,7 @@ class HttpServer:
                 web.get("/sd", self.processes),
                 web.get("/openapi.json", openapi.openapi),
                 web.get("/live/markets", self._markets),
-                web.get("/live/catalogue", boards.serve_catalogue),
+                web.get("/live/catalogue", partial(boards.serve_catalogue, router)),
                 web.get("/live/curves", partial(boards.serve_curves, router, options.prometheus)),
                 web.get("/live/map", self._map),
                 web.get(r"/live/tiles/{version}/{zoom:\d{1,2}}/{x:\d{1,9}}/{y:\d{1,9}}", self._tile),

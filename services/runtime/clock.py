@@ -47,6 +47,12 @@ class MarketClock:
         """Convert a duration from market microseconds to wall-clock seconds."""
         return market_us / SECOND / self.speed
 
+    def from_wall(self, wall_us: int) -> int:
+        """Convert a recent wall-clock time to market time, assuming that the clock's speed has not changed since."""
+        if not self.is_simulated and self.speed == 1:
+            return wall_us
+        return self.now() - round((time.time_ns() // 1000 - wall_us) * self.speed)
+
     def skew_us(self) -> int:
         """Return market time minus system time, or 0 for a clock that does not run in real time.
 

@@ -46,6 +46,7 @@ def test_only_public_data_is_open_to_clients_couriers_and_vendors_without_naming
         "OversightService/GetPolicy",
         "OversightService/GetZones",
         "PageService/GetJobNumbers",
+        "PageService/GetMapZones",
         "TransparencyService/GetReport",
     }
 

@@ -515,12 +515,12 @@ def describe_offer(body: events_pb.OfferMade, narrator: Narrator) -> str:
         why = N_("the courier had reserved the job")
     elif offer.HasField("first_accept_time"):
         why = N_("the courier had lost the job while the phone was silent, and has reported work on it")
-    elif count > 1 and offer.reason.matcher:
-        why = N_("chosen by the matcher {matcher} from {count} couriers who could take it")
-    elif count > 1:
-        why = N_("chosen from {count} couriers who could take it")
-    else:
+    elif sentences.was_only_candidate(offer.reason):
         why = N_("the only courier who could take it")
+    elif offer.reason.matcher:
+        why = N_("chosen by the matcher {matcher} from {count} couriers who were compared")
+    else:
+        why = N_("chosen from {count} couriers who were compared")
     why = narrator.gettext(why, count=count, matcher=offer.reason.matcher)
 
     away = offer.pickup_duration

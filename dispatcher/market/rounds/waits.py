@@ -124,7 +124,11 @@ def _describe_counts(
     if not considered:
         return language.gettext("No courier is free or has room.")
 
-    if eligible:
+    if EligibilityFilter.NEAREST in removed:  # couriers beyond the shortlist were not checked
+        sentence = language.gettext(
+            "At least {count} of {all} couriers can take this job.", count=eligible, all=considered
+        )
+    elif eligible:
         sentence = language.gettext("{count} of {all} couriers can take this job.", count=eligible, all=considered)
     else:
         sentence = language.gettext("No courier can take this job.")
@@ -134,7 +138,7 @@ def _describe_counts(
         why = language.gettext(FILTERS[number].why_job_waits)
         reasons.append(f"{count} {why}")
     if reasons:
-        sentence += " " + language.gettext("Not eligible: {reasons}.", reasons="; ".join(reasons))
+        sentence += " " + language.gettext("Left out: {reasons}.", reasons="; ".join(reasons))
     return sentence
 
 

@@ -27,7 +27,7 @@ from load_tests.load_generator.demo.demonstration import (
     DemoResult,
     DemoSettings,
 )
-from load_tests.load_generator.demo.evening import measure_evening
+from load_tests.load_generator.demo.evening import describe_pay_cut, measure_evening
 from load_tests.load_generator.demo.screen import Screen, print_summary, summarise_demo
 from load_tests.load_generator.people.clock import PacedClock, adapt_policy_to_speed
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, prepare_city_flags
@@ -153,8 +153,9 @@ def demo(
     log_settings = resolve({"data_dir": folder, "market": result.market.market_id, "database_url": ""})
     with exit_on_error():
         reading = asyncio.run(measure_evening(log_settings, result.window))
+        pay_cut = asyncio.run(describe_pay_cut(log_settings, result.window, result.pay_cut_us))
 
-    summary = summarise_demo(result, reading, city) | {"data_dir": str(folder)}
+    summary = summarise_demo(result, reading, city) | {"data_dir": str(folder), "pay_cut": pay_cut}
     if as_json:
         print(json.dumps(summary))
     else:

@@ -80,6 +80,9 @@ FAST_FORWARD_SPEED = 100.0
 COOL_DOWN_S = 1800
 # The minimum length of the summary window in market seconds, even for a short run.
 MIN_WINDOW_S = 300
+# The pay cut, and when it happens as a fraction of the demo's duration. Jobs placed earlier keep their pay.
+PAY_CUT = 0.25
+PAY_CUT_AT = 0.25
 # Share of couriers on bicycles.
 BICYCLE_SHARE = 0.2
 # Share of couriers whose shift ends before the demo does.
@@ -109,7 +112,7 @@ class DemoSettings:
 
     Attributes:
         seconds: The wall-clock duration at full speed, excluding any fast-forward.
-        governs: Whether to change the policy halfway through, and have some shifts start late or end early.
+        governs: Whether to cut pay during the run, and have some shifts start late or end early.
         alone: Whether the demo is the market's only source of traffic.
     """
 
@@ -127,6 +130,7 @@ class DemoResult:
 
     Attributes:
         window: The period that the summary and ``delays`` cover.
+        pay_cut_us: When the pay cut took effect, or 0 if there was none.
         placed: The number of jobs placed.
         states: Job counts by state, plus "lost" and "doubled" according to the acknowledgement log.
         feedback_refused: The number of rejected ratings, tips, contests and reviews, by error message.
@@ -142,6 +146,7 @@ class DemoResult:
     market_s: float
     interrupted: bool
     feedback_refused: dict[str, int]
+    pay_cut_us: int = 0
 
 
 class Demonstration:
@@ -177,6 +182,7 @@ class Demonstration:
         # Set by run(): the market second at which the fast-forward ends, and the clock's speed from then on.
         self._start_s = 0
         self._speed = 1.0
+        self._pay_cut_us = 0
         self._named_ids: set[str] = set()
         self._load = LoadScenario(target, wallet, plan.couriers, has_viewers=show_link is not None)
 
@@ -254,6 +260,7 @@ class Demonstration:
         return DemoResult(
             market=market,
             window=window,
+            pay_cut_us=self._pay_cut_us,
             placed=placed,
             states=states,
             delays=delays,
@@ -326,21 +333,21 @@ class Demonstration:
                 pass
 
     async def _change_pay(self) -> None:
-        """Change the pay tariffs halfway through the demo."""
+        """Cut every pay rate, and note when."""
         plan = self._plan
         clock = self._load.clock
         if not plan.governs:
             return
 
-        await clock.sleep_until(self._start_s + plan.seconds * self._speed / 2)
+        await clock.sleep_until(self._start_s + plan.seconds * self._speed * PAY_CUT_AT)
 
         operator = self._load.people.operator()
         policy = (await operator.policy()).policy
         for tariff in policy.pays:
-            tariff.base += 60
-            tariff.per_minute -= 6
-        policy.description = "Less pay per minute, more pay per job."
-        await operator.set_policy(policy)
+            for rate in ("base", "per_km", "per_minute", "minimum"):
+                setattr(tariff, rate, round((1 - PAY_CUT) * getattr(tariff, rate)))
+        policy.description = f"Pay cut by {PAY_CUT:.0%}"
+        self._pay_cut_us = timestamp_us((await operator.set_policy(policy)).effective_time)
 
     def _draw_shifts(self, rng: np.random.Generator) -> Sequence[Shift]:
         """Draw a shift for each courier. Some start late in the demo's first half, and some end early in its second."""

@@ -23,8 +23,6 @@ T = TypeVar("T")
 CONTEST_SHARE = 0.5
 # The share of decisions that reviewers overturn.
 OVERTURN_SHARE = 0.4
-# The share of upheld standing reviews that restrict the account. The rest put it on watch.
-RESTRICT_SHARE = 0.8
 # The range of reaction times, in market seconds.
 REACTION_DELAY_S = (5.0, 60.0)
 REVIEWERS = ("reviewer-1", "reviewer-2", "reviewer-3")
@@ -106,10 +104,7 @@ class Disputes:
             else:
                 decision.outcome = transparency_pb.REVIEW_OUTCOME_UPHELD
                 if review.kind == transparency_pb.REVIEW_KIND_STANDING:
-                    restricts = rng.random() < RESTRICT_SHARE
-                    decision.level = (
-                        policy_pb.STANDING_LEVEL_RESTRICTED if restricts else policy_pb.STANDING_LEVEL_WATCH
-                    )
+                    decision.level = policy_pb.STANDING_LEVEL_WATCH
 
             await self._attempt(reviewer.call(decision), expected=True)
 

@@ -49,3 +49,20 @@ def describe_evening(reading: Reading) -> Iterator[str]:
 
         texts = {key: format_value(value, measure.describe(key).unit, currency) for key, value in values.items()}
         yield sentence.format_map(texts)
+
+
+async def describe_pay_cut(settings: Settings, window: Window, cut_us: int) -> list[str]:
+    """Compare earnings and the take rate before and after a pay cut. Return no lines if either period lacks them."""
+    if not window.start_us < cut_us < window.end_us:
+        return []
+
+    periods = Window(window.start_us, cut_us), Window(cut_us, window.end_us)
+    readings = [await measure_evening(settings, period) for period in periods]
+    lines = []
+    for slug, key in (("hourly_earnings_online", "mean"), ("take_rate", "all")):
+        measure = MEASURES[slug]
+        values = [value.get(key) for value in map(measure.value, readings) if isinstance(value, Mapping)]
+        if len(values) == len(periods) and None not in values:
+            before, after = (format_value(value, measure.unit, readings[0].records.policy.currency) for value in values)
+            lines.append(f"{measure.name}: {before} before, {after} after")
+    return lines

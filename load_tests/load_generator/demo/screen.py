@@ -251,6 +251,8 @@ def describe_result(result: DemoResult, reading: Reading, summary: Mapping[str, 
         yield "Couriers", "Too few jobs have ended to measure pay. Let the demo run longer."
     else:
         yield from zip_longest(["Couriers"], describe_evening(reading), fillvalue="")
+        if pay_cut := summary.get("pay_cut"):
+            yield from zip_longest(["Pay cut"], pay_cut, fillvalue="")
     yield (
         "Whole run",
         f"{pluralise(summary['placed'], 'job')}: {summary['lost']:,} lost, {summary['doubled']:,} duplicated",

@@ -77,6 +77,8 @@ def list_jobs(
         time_zone = caller.time_zone()
         jobs = list(islice(caller.find_jobs(job_filter), limit))
         now_us = timestamp_us(caller.market().time)
+        courier_ids = () if as_json else {job.courier_id for job in jobs if job.courier_id}
+        names = {courier_id: caller.profile(courier_id).display_name for courier_id in courier_ids}
 
     if as_json:
         finding.print_json("jobs", jobs)
@@ -89,8 +91,8 @@ def list_jobs(
             _format_state(job, time_zone),
             format_moment(timestamp_us(job.place_time), time_zone),
             _format_lateness(job, now_us),
-            job.client_id,
-            job.courier_id,
+            job.client_name or job.client_id,
+            names.get(job.courier_id) or job.courier_id,
             orders.format_place(job.stops[FIRST].place),
             orders.format_place(get_dropoff(job).place),
         )

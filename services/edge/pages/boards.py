@@ -17,16 +17,17 @@ from services.edge.http.requests import get_requested_market
 from services.edge.markets.router import Router
 from services.edge.pages import sign_in
 from services.metrics.boards import BOARDS
+from services.metrics.boards.server import CLUSTER
 from services.metrics.curves import WINDOWS_S, NoCurves, Scope, fetch_curves
 from services.runtime.metrics import PrometheusStatus
 
 Choice = TypeVar("Choice")
 
 
-async def serve_catalogue(_request: web.Request) -> web.Response:
+async def serve_catalogue(router: Router, _request: web.Request) -> web.Response:
     """Serve GET /live/catalogue: the dashboard and measure definitions, without any data."""
     catalogue = {
-        "boards": BOARDS,
+        "boards": [board for board in BOARDS if board is not CLUSTER or router.processes],
         "periods_s": list(WINDOWS_S),
         "measures": {measure.slug: _describe_measure(measure) for measure in CATALOGUE},
     }

@@ -40,7 +40,7 @@ EARNINGS = Row(
     "What do couriers earn?",
     (
         number(
-            "Median hourly earnings",
+            "Median courier's earnings per online hour",
             "Half of all couriers earn less than this per online hour, excluding tips and pay for unfinished jobs.",
             Unit.MONEY,
             to_major_units(current("gig_courier_hourly_earnings", 'basis="online", statistic="p50"')),
@@ -49,7 +49,7 @@ EARNINGS = Row(
             empty=FEW_THIS_WEEK,
         ),
         number(
-            "Mean hourly earnings after costs",
+            "Earnings per online hour after costs",
             "Pay per online hour, excluding tips, after deducting the policy's cost per kilometre.",
             Unit.MONEY,
             to_major_units(current("gig_courier_net_hourly_earnings")),
@@ -77,7 +77,7 @@ EARNINGS = Row(
             empty=f"{FEW_COURIERS} with an hour online",
         ),
         stack(
-            "Pay breakdown",
+            "Pay breakdown per online hour",
             "Courier pay per online hour. Top-ups are counted when they are paid.",
             Unit.MONEY,
             {
@@ -130,13 +130,6 @@ TIME = Row(
             share("gig_commanded_time_seconds", PERIOD, 'paid="false"'),
             present=("unpaid_commanded_time", ""),
             empty=NO_JOB,
-        ),
-        stack(
-            "Unpaid time by cause",
-            "Share of online time that is unpaid.",
-            Unit.SHARE,
-            {"{{cause}}": headlines.unpaid_share(WINDOW, by="cause")},
-            empty=NOBODY_ONLINE,
         ),
     ),
     measures=(
@@ -218,6 +211,14 @@ RATINGS = Row(
     "Whose standing is at risk from ratings?",
     (
         number(
+            "Mean rating",
+            "Mean star rating that clients gave to couriers.",
+            Unit.STARS,
+            headlines.mean_rating(PERIOD),
+            present=("rating_inflation", "mean_stars"),
+            empty=NO_RATING,
+        ),
+        number(
             "Five-star ratings",
             "Share of client ratings that give five stars.",
             Unit.SHARE,
@@ -263,6 +264,12 @@ RATINGS = Row(
                 "bottom 10%": ("scores", "p10"),
             },
             empty=f"{FEW_COURIERS} with a score",
+        ),
+        stack(
+            "Ratings per hour",
+            "Ratings that clients gave to couriers, by stars.",
+            Unit.PER_HOUR,
+            {"{{stars}}": per_hour("gig_ratings_total", headlines.BY_CLIENTS, by="stars")},
         ),
         lines(
             "Ratings and their effects",
@@ -343,6 +350,13 @@ REVIEWS = Row(
     "Do humans correct wrong decisions?",
     (
         number("Open reviews", "Reviews awaiting a decision.", Unit.COUNT, current("gig_reviews_open")),
+        number(
+            "Overdue reviews",
+            "Reviews that are past their deadline.",
+            Unit.COUNT,
+            current("gig_reviews_overdue"),
+            limit=Limit(1, "ReviewsOverdue"),
+        ),
         number(
             "Reversal rate",
             "Share of contested decisions that reviewers overturned.",

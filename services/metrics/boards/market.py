@@ -5,8 +5,6 @@ from __future__ import annotations
 from services.metrics.boards import headlines
 from services.metrics.boards.parts import (
     FEW_COURIERS,
-    NO_JOB,
-    NO_RATING,
     NOBODY_ONLINE,
     PERIOD,
     STATE,
@@ -43,8 +41,8 @@ LIVE_ETA_COUNT = per_second("gig_live_eta_error_seconds_count", by="remaining")
 NO_PICKUP = "No pickups in this period"
 NO_ACCEPTANCE = "No jobs accepted in this period"
 
-HEALTH = Row(
-    "Is the market healthy?",
+SERVICE = Row(
+    "Are clients being served?",
     (
         number(
             "Waiting jobs",
@@ -68,19 +66,6 @@ HEALTH = Row(
             f"clamp_min({total('gig_couriers')} - {SILENT}, 0)",
             present=(STATE, "online"),
             limit=Limit(1, below=True),
-        ),
-        number(
-            "Silent phones",
-            "Couriers who get no offers because their phone has stopped reporting.",
-            Unit.COUNT,
-            SILENT,
-            present=(STATE, "silent"),
-        ),
-        number(
-            "Rejected clients",
-            "Recent clients whose latest quote or order was rejected.",
-            Unit.COUNT,
-            current("gig_ordering_clients", 'result="rejected"'),
         ),
         number(
             "Completion rate",
@@ -110,23 +95,6 @@ HEALTH = Row(
             present={"to acceptance": ("time_to_accept", "mean")},
             empty=NO_ACCEPTANCE,
         ),
-        stack(
-            "Courier activity",
-            "Couriers by state, including those with silent phones.",
-            Unit.COUNT,
-            {
-                "on job": total("gig_couriers", 'state="with_job"'),
-                "waiting at pickup": total("gig_couriers", 'state="at_pickup"'),
-                "en route to pickup": total("gig_couriers", 'state="to_pickup"'),
-                "waiting for jobs": total("gig_couriers", 'state="free"'),
-            },
-            present={
-                "on job": (STATE, "with_job"),
-                "waiting at pickup": (STATE, "at_pickup"),
-                "en route to pickup": (STATE, "to_pickup"),
-                "waiting for jobs": (STATE, "free"),
-            },
-        ),
         build_alerts_panel("Firing alerts", "$market"),
     ),
 )
@@ -135,7 +103,7 @@ TREATMENT = Row(
     "How are couriers treated?",
     (
         number(
-            "Earnings per online hour",
+            "Mean earnings per online hour",
             "Pay divided by total online time, excluding tips and before driving costs.",
             Unit.MONEY,
             headlines.hourly_earnings(PERIOD),
@@ -159,31 +127,8 @@ TREATMENT = Row(
             present=("take_rate", "all"),
             empty="No fares in this period",
         ),
-        number(
-            "Jobs with surge",
-            "Share of jobs placed at a surge price.",
-            Unit.SHARE,
-            headlines.per_job("gig_jobs_surged_total", PERIOD),
-            present=("surge", "share of jobs"),
-            empty=NO_JOB,
-        ),
-        number(
-            "Mean rating",
-            "Mean star rating that clients gave to couriers.",
-            Unit.STARS,
-            headlines.mean_rating(PERIOD),
-            present=("rating_inflation", "mean_stars"),
-            empty=NO_RATING,
-        ),
-        number(
-            "Overdue reviews",
-            "Reviews that are past their deadline.",
-            Unit.COUNT,
-            current("gig_reviews_overdue"),
-            limit=Limit(1, "ReviewsOverdue"),
-        ),
         lines(
-            "Hourly earnings",
+            "Earnings per hour, online and with a job",
             "Pay per hour online and per hour with a job (from acceptance to completion), excluding tips.",
             Unit.MONEY,
             {
@@ -194,28 +139,23 @@ TREATMENT = Row(
             empty=NOBODY_ONLINE,
         ),
         lines(
-            "Unpaid time and take rate",
-            "The share of online time that is unpaid, and the platform's share of after-tax fares.",
+            "Take rate over time",
+            "Share of after-tax fares that the platform keeps once all pay, wages and top-ups are deducted.",
             Unit.SHARE,
-            {"unpaid time": headlines.unpaid_share(WINDOW), "take rate": headlines.take_rate(WINDOW)},
-            empty=NOBODY_ONLINE,
-        ),
-        lines(
-            "Surge multiplier",
-            "The highest demand-based multiplier anywhere in the market, before overrides. 1 means no surge.",
-            Unit.MULTIPLIER,
-            {"highest": current("gig_surge_multiplier")},
+            {"take rate": headlines.take_rate(WINDOW)},
+            empty="No fares in this period",
         ),
         stack(
-            "Ratings per hour",
-            "Ratings that clients gave to couriers, by stars.",
-            Unit.PER_HOUR,
-            {"{{stars}}": per_hour("gig_ratings_total", headlines.BY_CLIENTS, by="stars")},
+            "Unpaid time by cause",
+            "Share of online time that is unpaid.",
+            Unit.SHARE,
+            {"{{cause}}": headlines.unpaid_share(WINDOW, by="cause")},
+            empty=NOBODY_ONLINE,
         ),
     ),
 )
 
-OVERVIEW = Board("gig-market", "Market health", "The market and its couriers on one screen.", (HEALTH, TREATMENT))
+OVERVIEW = Board("gig-market", "Overview", "Couriers and clients on one screen.", (TREATMENT, SERVICE))
 
 OFFERS = Row(
     "Can couriers choose their jobs?",
@@ -227,6 +167,30 @@ OFFERS = Row(
             f"3600 * {growth('gig_offers_made_total', PERIOD)} / {growth('gig_courier_time_seconds', PERIOD)}",
             present=("offer_frequency", "offers an hour"),
             empty=NOBODY_ONLINE,
+        ),
+        number(
+            "Silent phones",
+            "Couriers who get no offers because their phone has stopped reporting.",
+            Unit.COUNT,
+            SILENT,
+            present=(STATE, "silent"),
+        ),
+        stack(
+            "Courier activity",
+            "Couriers by state, including those with silent phones.",
+            Unit.COUNT,
+            {
+                "on job": total("gig_couriers", 'state="with_job"'),
+                "waiting at pickup": total("gig_couriers", 'state="at_pickup"'),
+                "en route to pickup": total("gig_couriers", 'state="to_pickup"'),
+                "waiting for jobs": total("gig_couriers", 'state="free"'),
+            },
+            present={
+                "on job": (STATE, "with_job"),
+                "waiting at pickup": (STATE, "at_pickup"),
+                "en route to pickup": (STATE, "to_pickup"),
+                "waiting for jobs": (STATE, "free"),
+            },
         ),
         stack(
             "Offers per hour",
@@ -339,6 +303,12 @@ WAITS = Row(
 LOSSES = Row(
     "Where are orders lost?",
     (
+        number(
+            "Rejected clients",
+            "Recent clients whose latest quote or order was rejected.",
+            Unit.COUNT,
+            current("gig_ordering_clients", 'result="rejected"'),
+        ),
         lines(
             "Rejected orders by reason",
             "Rejected quotes and orders, for the most common error reasons.",

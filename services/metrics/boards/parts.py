@@ -35,7 +35,7 @@ class Unit(Enum):
     CALLS_PER_SECOND = "reqps"
     STARS = "suffix:stars"
     MULTIPLIER = "suffix:\N{MULTIPLICATION SIGN}"
-    # Queries return major currency units, such as dollars, with a ``currency`` label.
+    # Queries return major currency units per hour, such as dollars, with a ``currency`` label.
     MONEY = "locale"
 
 
@@ -121,6 +121,7 @@ class Panel:
         present: The catalogue measures that can stand in for the queries, by legend. Each is a measure slug and a value
             key ("" if the measure has only one value). These values use the measure's own window and unit.
         empty: The message shown when the queries return no data, explaining why.
+        needs_ten: Whether the value is withheld while it would describe fewer than ten couriers.
     """
 
     kind: PanelKind
@@ -131,6 +132,7 @@ class Panel:
     span: Span = Span.NOW
     present: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     empty: str
+    needs_ten: bool = False
     limit: Limit | None = None
 
 
@@ -209,6 +211,7 @@ class _PanelBuilder:
             span=span or self._find_span(" ".join(queries.values())),
             present=present or {},
             empty=empty,
+            needs_ten=FEW_COURIERS in empty,
             limit=limit,
         )
 

@@ -1,7 +1,7 @@
 // Renders the dashboards declared in services/metrics/boards. Operators see time series from Prometheus. Everyone
 // else, including operators without Prometheus, sees the measures' current values in the same layout.
 import { describeAudit } from "/assets/boards/audit.js";
-import { createPanel } from "/assets/boards/panels.js";
+import { assignColours, createPanel } from "/assets/boards/panels.js";
 import { openMeasures } from "/assets/boards/values.js";
 import { hasDemoEnded, MARKET, marketInAddress, readResponse, unreachableError } from "/assets/shared/calls.js";
 import { removeCharts } from "/assets/shared/charts.js";
@@ -48,6 +48,8 @@ class Boards {
   audit = undefined;
   /** The result of `fetchCurves`, or null. */
   curves = null;
+  /** The description of each policy version that changed it. */
+  policyNotes = {};
   rows = [];
   request = new AbortController();
   timer = 0;
@@ -59,6 +61,10 @@ class Boards {
     this.seesCurves = seesCurves;
     this.boards = catalogue.boards.filter((board) => seesCurves || board.rows.some(hasPresentValues));
     this.board = this.boards.find(({ uid }) => uid === address.get("board")) ?? this.boards[0];
+
+    // Start with the fixed legends, so that colours don't depend on which dashboard is opened first.
+    for (const { queries } of catalogue.boards.flatMap(({ rows }) => rows).flatMap(({ panels }) => panels))
+      assignColours(Object.keys(queries));
 
     this.buttons = this.boards.map((board) => button(pgettext("board", board.title), () => this.choose(board)));
     this.period = choice(
@@ -72,6 +78,7 @@ class Boards {
     this.body = el("div", { class: "board" });
 
     const menu = el("nav", { "aria-label": gettext("Dashboards") }, ...this.buttons);
+    root.querySelector(".loading")?.remove();
     root.append(el("header", {}, menu, el("div", {}, this.times, this.period)), this.notice, this.body);
     this.layOut();
 
@@ -82,7 +89,8 @@ class Boards {
   }
 
   /** Update the page with the current measure values, keyed by slug, and the audit result. */
-  showValues(values, audit) {
+  showValues(values, audit, policyNotes = {}) {
+    this.policyNotes = policyNotes;
     this.values = values;
     this.audit = audit;
     this.drawAudit();
@@ -102,6 +110,7 @@ class Boards {
   }
 
   layOut() {
+    this.root.dataset.board = this.board.uid;
     for (const [place, control] of this.buttons.entries())
       control.ariaCurrent = this.boards[place] === this.board ? "true" : null;
 
@@ -121,7 +130,12 @@ class Boards {
     const open = () => openMeasures(title, slugs, this.measures, this.values);
     const more = slugs.length > 0 && button(gettext("All values"), open, { class: "small plain" });
     const heading = el("div", { class: "title" }, el("h2", {}, title), more);
-    return { element: el("section", {}, heading, line("tiles"), line("plots")), heading, panels, more, tiles };
+    const href = `/?${new URLSearchParams({ tab: "month", ...(marketInAddress() && { [MARKET]: marketInAddress() }) })}`;
+    const month = this.seesCurves && el("a", { href }, gettext("See the monthly figures"));
+    const why = gettext("Some figures appear only when there is data on at least ten couriers.");
+    const withheld = el("p", { class: "quiet withheld", hidden: true }, why, " ", month);
+    const element = el("section", {}, heading, withheld, line("tiles"), line("plots"));
+    return { element, heading, withheld, panels, more, tiles };
   }
 
   /** Fetch the time series and schedule the next refresh, as long as the dashboard is visible. */
@@ -163,14 +177,17 @@ class Boards {
     if (content.textContent !== row.element.textContent) row.element.replaceChildren(content);
   }
 
-  drawRow({ element, panels, more }) {
+  drawRow({ element, withheld, panels, more }) {
     const hasCurves = Boolean(this.curves?.panels);
     // Charts need their final width, so show all of a row's panels before drawing any of them.
-    for (const panel of panels) panel.element.hidden = !(hasCurves || panel.canShow(this.values));
-    element.hidden = !more && panels.every((panel) => panel.element.hidden);
+    const available = panels.filter((panel) => hasCurves || panel.canShow(this.values));
+    const shown = available.filter((panel) => !panel.isWithheld(this.values, this.curves));
+    for (const panel of panels) panel.element.hidden = !shown.includes(panel);
+    withheld.hidden = shown.length === available.length;
+    element.hidden = !more && !available.length;
 
-    for (const panel of panels) {
-      if (hasCurves) panel.showCurves(this.curves);
+    for (const panel of shown) {
+      if (hasCurves) panel.showCurves({ ...this.curves, policyNotes: this.policyNotes });
       else panel.showValues(this.values);
     }
   }

@@ -10,6 +10,7 @@ const ROUND_DURATIONS_S = [...ROUND_SECONDS, ...[1, 2, 7, 14].map((days) => days
 const TICK_WIDTH = 70;
 const VALUE_STEPS = 4;
 const COLOURS = 10;
+const MAX_LABEL = 32;
 // Units whose axis need not start at 0, each with the baseline value that the axis always includes instead.
 const BASES = { "suffix:stars": 5, "suffix:×": 1 };
 
@@ -85,7 +86,14 @@ function buildTrace({ kind, format }, line, times, run) {
   return kind === "stack" ? { ...trace, stackgroup: `from ${run[0]}`, fillcolor: translucent(line.colour) } : trace;
 }
 
-function buildMarks({ limit }, policies) {
+/** Return a policy marker's label. Plotly would interpret HTML tags and entities in it. */
+function labelOf(version, note) {
+  if (!note) return gettext("policy {version}", { version });
+  const short = note.length > MAX_LABEL ? `${note.slice(0, MAX_LABEL - 1)}…` : note;
+  return short.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
+}
+
+function buildMarks({ limit }, policies, policyNotes) {
   const line = (name, dash) => ({ type: "line", line: { color: colour(name), width: 1, dash } });
   const changes = policies.map(({ time }) => ({
     ...line("ink", "dot"),
@@ -99,7 +107,7 @@ function buildMarks({ limit }, policies) {
     ? [{ ...line("error", "dash"), xref: "paper", x0: 0, x1: 1, y0: limit.value, y1: limit.value }]
     : [];
   const annotations = policies.map(({ time, version }) => ({
-    text: gettext("policy {version}", { version }),
+    text: labelOf(version, policyNotes[version]),
     x: time,
     yref: "paper",
     y: 1,
@@ -111,7 +119,7 @@ function buildMarks({ limit }, policies) {
 }
 
 /** Draw a panel's chart. Each of `lines` is {name, colour, values}, with one value or null per timestamp. */
-export function drawLines(id, panel, lines, { times, policies, window_s: windowS }) {
+export function drawLines(id, panel, lines, { times, policies, policyNotes, window_s: windowS }) {
   const heights =
     panel.kind === "stack"
       ? times.map((_, place) => lines.reduce((total, { values }) => total + values[place], 0))
@@ -134,7 +142,7 @@ export function drawLines(id, panel, lines, { times, policies, window_s: windowS
     hoverlabel: { bgcolor: colour("card"), bordercolor: colour("edge"), font: { color: colour("ink") } },
     xaxis: { ...axis, ...buildTimeAxis(times, $(id).parentElement.clientWidth) },
     yaxis: { ...axis, ...buildValueAxis(panel, heights) },
-    ...buildMarks(panel, policies),
+    ...buildMarks(panel, policies, policyNotes),
   };
 
   const runs = findRuns(lines, times, windowS);

@@ -23,7 +23,7 @@ const FORMATS = {
   reqps: (value) => `${rounded(value)}/s`,
   "suffix:stars": (value) => inUnit(value, "stars"),
   "suffix:×": (value) => inUnit(value, "factor"),
-  locale: (value, isTick) => money(value * 10 ** market.currency.digits, market.currency, isTick),
+  locale: (value, isTick) => `${money(value * 10 ** market.currency.digits, market.currency, isTick)}/h`,
 };
 
 const translate = (text) => pgettext("board", text);
@@ -72,6 +72,20 @@ function listLatest(lines, format) {
   return el("ul", { class: "latest" }, ...items);
 }
 
+// Each legend's place among the series colours, shared by all charts.
+const places = new Map();
+
+/** Give each new legend of a chart the first colour that none of its other legends has. */
+export function assignColours(legends) {
+  for (const legend of legends.filter((name) => !places.has(name))) {
+    const taken = legends.map((name) => places.get(name));
+    places.set(
+      legend,
+      [...legends.keys()].find((place) => !taken.includes(place)),
+    );
+  }
+}
+
 let panels = 0;
 
 /** Create a panel's element and the functions that update it. `measures` is the catalogue, keyed by slug. */
@@ -79,8 +93,6 @@ export function createPanel(panel, measures) {
   const title = translate(panel.title);
   const format = FORMATS[panel.unit];
   const present = Object.entries(panel.present);
-  // A line keeps its colour when others come and go.
-  const legends = new Set(Object.keys(panel.queries).filter((legend) => !legend.startsWith("{{")));
 
   const covered = el("span", { class: "quiet" });
   const chart = el("div", { class: "chart", id: `panel-${++panels}`, role: "img", hidden: true });
@@ -116,10 +128,12 @@ export function createPanel(panel, measures) {
       return listNumbers(panel, rows);
     }
 
-    const lines = series.map(({ legend, values }) => {
-      legends.add(legend);
-      return { name: translate(legend), colour: seriesColour([...legends].indexOf(legend)), values };
-    });
+    assignColours(series.map(({ legend }) => legend));
+    const lines = series.map(({ legend, values }) => ({
+      name: translate(legend),
+      colour: seriesColour(places.get(legend)),
+      values,
+    }));
     drawLines(chart.id, { ...panel, title, format }, lines, curves);
     return listLatest(lines, format);
   }
@@ -140,6 +154,11 @@ export function createPanel(panel, measures) {
     element: el("article", { class: "card", "data-kind": panel.kind }, heading, chart, content),
     line: panel.kind === "number" ? "tiles" : "plots",
     canShow: (values) => present.some(([, [slug]]) => slug in measures || slug in values),
+    isWithheld: (values, curves) =>
+      panel.needs_ten &&
+      (curves?.panels
+        ? curves.panels[panel.title]?.length === 0
+        : present.every(([, [slug, key]]) => readPresent(values, slug, key).value == null)),
     showValues,
     showCurves,
   };

@@ -15,12 +15,12 @@ import {
   updateQuestions,
 } from "/assets/courier/offers.js";
 import * as outbox from "/assets/courier/outbox.js";
-import { metresBetween } from "/assets/courier/places.js";
+import { followStop, metresBetween } from "/assets/courier/places.js";
 import { startAlerts, unsubscribe } from "/assets/courier/push.js";
 import { endedRideCard, updateWaits } from "/assets/courier/rides.js";
 import { reservedVisits, runCard } from "/assets/courier/run.js";
 import * as shift from "/assets/courier/shift.js";
-import { endLabel, laterVisit, visitCard, visitControls, wrongCodeCard } from "/assets/courier/stops.js";
+import { endLabel, laterVisit, updateArrival, visitCard, visitControls, wrongCodeCard } from "/assets/courier/stops.js";
 import { stuckCard } from "/assets/courier/stuck_reports.js";
 import { trackerSection } from "/assets/courier/tracker.js";
 import { visitsOf } from "/assets/courier/visits.js";
@@ -65,6 +65,9 @@ let isStopped = false;
 // The ID of the last question shown while the courier had stops. Its answer buttons must never replace a stop's
 // buttons.
 let askedEnRoute;
+// For this long after the last stop, a second tap on its button must not answer a new question.
+const AFTER_STOP_MS = 5000;
+let lastStopMs = -Infinity;
 
 // --- shift
 
@@ -363,6 +366,13 @@ function drawAlerts(isOnline) {
   $("unsent").className = link.isAway ? "notice warn" : "quiet";
 }
 
+function drawEarned() {
+  const amount = money(state.tripPay, state.policy.currency);
+  const line = () =>
+    el("p", { class: "notice good job" }, gettext("You earned {amount} on your last trip.", { amount }));
+  show("earned", state.tripPay > 0 && !shift.isHourly() && !state.work.jobs && ["earned", amount, line]);
+}
+
 /** Render the upcoming visits, and return the next one. */
 function drawRoute(isOnline, hasQuestion) {
   const visits = visitsOf(isOnline ? shift.openStops() : []);
@@ -385,6 +395,11 @@ function drawRoute(isOnline, hasQuestion) {
   $("later").hidden = !later.length;
   if (next?.[0].key !== shownStop) scrollTo(0, 0);
   shownStop = next?.[0].key;
+  if (next) {
+    lastStopMs = performance.now();
+    updateArrival(next[0]);
+    followStop(next[0]);
+  }
   return next;
 }
 
@@ -461,7 +476,7 @@ function draw() {
   const reserved = (job) => [job.jobId, job, () => reservationCard(job)];
   const toConfirm = reservedJobs.filter(needsConfirmation);
   const next = drawRoute(isOnline, Boolean(question));
-  if (next && question) askedEnRoute = question.id;
+  if (question && performance.now() < lastStopMs + AFTER_STOP_MS) askedEnRoute = question.id;
   const hasAnswers = question?.id === askedEnRoute;
   show(
     "question",
@@ -470,6 +485,7 @@ function draw() {
     ...toConfirm.map((job) => [job.jobId, [job, Boolean(next)], () => reservationCard(job, Boolean(next))]),
     ...reservationOffers.map((offer) => [offer.offerId, null, () => reservationOfferCard(offer)]),
   );
+  drawEarned();
   show("ended", ...(question ? [] : shift.endedRides()).map((ride) => [ride.jobId, ride, () => endedRideCard(ride)]));
   const runs = state.runs.map((run) => reservedVisits(run, reservedJobs));
   show("runs", ...runs.map((visits, day) => visits.length > 0 && [`day ${day}`, visits, () => runCard(day, visits)]));

@@ -250,7 +250,7 @@ export function offerCard(offer, hasAnswers) {
       [gettext("All stops done at"), shortTime(plan?.at(-1).expectedTime)],
     ]),
     ...(isTour ? [offeredTour(offer)] : jobs.map((job) => offeredJob(job, jobs.length === 1, plan))),
-    areRides && offerMap(jobs),
+    offerMap(jobs),
     reasonLine(offer),
   );
 }
@@ -298,7 +298,7 @@ export function reservationOfferCard(offer) {
     payText(offer.pay),
     ...answersInCard(offer),
     offeredJob(job, true),
-    isRide(job) && showMap,
+    showMap,
     reasonLine(offer),
   );
 }

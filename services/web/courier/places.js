@@ -1,5 +1,6 @@
-// Shows where an offered job starts and ends, as text and on a small map, using only the offer's rounded positions.
-import { state } from "/assets/courier/shift.js";
+// Places as text and on small maps: an offer's rounded positions, and the way to the next stop.
+import { courierId, state } from "/assets/courier/shift.js";
+import { ask } from "/assets/shared/calls.js";
 import { colour, el } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 import { collection, coordinates, feature, StreetMap } from "/assets/shared/map.js";
@@ -7,32 +8,14 @@ import { addressAt } from "/assets/shared/stops.js";
 
 // Clockwise from north. Each entry describes a stop relative to the pickup, then the pickup relative to the courier.
 const DIRECTIONS = {
-  DIRECTION_NORTH: [
-    (km) => gettext("about {km} km north of the pickup", { km }),
-    gettext("Pickup to the north of you"),
-  ],
-  DIRECTION_NORTH_EAST: [
-    (km) => gettext("about {km} km north-east of the pickup", { km }),
-    gettext("Pickup to the north-east of you"),
-  ],
-  DIRECTION_EAST: [(km) => gettext("about {km} km east of the pickup", { km }), gettext("Pickup to the east of you")],
-  DIRECTION_SOUTH_EAST: [
-    (km) => gettext("about {km} km south-east of the pickup", { km }),
-    gettext("Pickup to the south-east of you"),
-  ],
-  DIRECTION_SOUTH: [
-    (km) => gettext("about {km} km south of the pickup", { km }),
-    gettext("Pickup to the south of you"),
-  ],
-  DIRECTION_SOUTH_WEST: [
-    (km) => gettext("about {km} km south-west of the pickup", { km }),
-    gettext("Pickup to the south-west of you"),
-  ],
-  DIRECTION_WEST: [(km) => gettext("about {km} km west of the pickup", { km }), gettext("Pickup to the west of you")],
-  DIRECTION_NORTH_WEST: [
-    (km) => gettext("about {km} km north-west of the pickup", { km }),
-    gettext("Pickup to the north-west of you"),
-  ],
+  DIRECTION_NORTH: [gettext("north of the pickup"), gettext("Pickup to the north of you")],
+  DIRECTION_NORTH_EAST: [gettext("north-east of the pickup"), gettext("Pickup to the north-east of you")],
+  DIRECTION_EAST: [gettext("east of the pickup"), gettext("Pickup to the east of you")],
+  DIRECTION_SOUTH_EAST: [gettext("south-east of the pickup"), gettext("Pickup to the south-east of you")],
+  DIRECTION_SOUTH: [gettext("south of the pickup"), gettext("Pickup to the south of you")],
+  DIRECTION_SOUTH_WEST: [gettext("south-west of the pickup"), gettext("Pickup to the south-west of you")],
+  DIRECTION_WEST: [gettext("west of the pickup"), gettext("Pickup to the west of you")],
+  DIRECTION_NORTH_WEST: [gettext("north-west of the pickup"), gettext("Pickup to the north-west of you")],
 };
 const METRES_PER_DEGREE = 111_195;
 // Pickups are rounded to about 100 m, so no direction is shown within this distance.
@@ -58,8 +41,8 @@ export const metresBetween = (from, to) => Math.hypot(...offsetMetres(from, to))
 // --- text
 
 /** @param {api.RoughPlace} place */
-export function roughPlaceName({ zone, direction, distanceKm }) {
-  const where = direction ? DIRECTIONS[direction][0](distanceKm) : gettext("near the pickup");
+export function roughPlaceName({ zone, direction }) {
+  const where = direction ? DIRECTIONS[direction][0] : gettext("near the pickup");
   return zone ? `${zone}, ${where}` : where;
 }
 
@@ -133,15 +116,18 @@ export function closeOldMaps() {
  */
 export function offerMap(jobs) {
   const container = el("div", { class: "map offer-map" });
-  const outlines = jobs.flatMap(({ roughStops = [] }) => roughStops).map(outlineOf);
+  const stops = jobs.flatMap(({ roughStops = [] }) => roughStops);
+  const byCentre = new Map(stops.map((stop) => [coordinates(stop.centre).join(), stop])); // a tour's stops share areas
+  const outlines = [...byCentre.values()].map(outlineOf);
   const pins = [
     { id: "courier", position: ownPosition(), class: "courier", icon: "navigate" },
-    ...jobs.map(({ jobId, pickup }) => ({ id: jobId, position: pickup.position, class: "pickup", icon: "person" })),
+    ...jobs.map(({ jobId, pickup }) => ({ id: jobId, position: pickup.position, class: "pickup", icon: "pin" })),
   ].filter(({ position }) => position);
 
   StreetMap.open(container, gettext("Map of the offer")).then((map) => {
     if (!map) return;
     maps.add(map);
+    map.drawLand();
     const areas = outlines.map((outline) => feature("Polygon", [outline.map(coordinates)]));
     map.gl.addSource("areas", { type: "geojson", data: collection(areas) });
     map.paint(() => [
@@ -151,4 +137,47 @@ export function offerMap(jobs) {
     map.fit([...pins.map(({ position }) => position), ...outlines.flat()], 24);
   });
   return container;
+}
+
+/** The map of the next stop. It is created once and moves from card to card, because opening a map is slow. */
+export const stopMap = el("div", { class: "map offer-map" });
+let opening = null;
+let followed = { key: "", view: "" };
+
+/**
+ * Show the courier and the way to the next stop. Without a map, as when offline, the card simply omits it.
+ * @param {import("/assets/courier/shift.js").RouteStop} stop
+ */
+export async function followStop({ key, jobId, stopId, place }) {
+  const view = JSON.stringify([place.position, ownPosition()]);
+  const isNewStop = key !== followed.key;
+  if (!stopMap.isConnected || (!isNewStop && view === followed.view)) return;
+  followed = { key, view };
+
+  opening ??= StreetMap.open(stopMap, gettext("Map of the next stop")).then((map) => {
+    stopMap.hidden = !map;
+    map?.drawLand();
+    return map;
+  });
+  const map = await opening;
+  if (!map) return;
+
+  const pins = [
+    { id: "stop", position: place.position, class: "dropoff good", icon: "pin" },
+    { id: "courier", position: ownPosition(), class: "courier", icon: "navigate" },
+  ].filter(({ position }) => position);
+  map.paint(); // the theme may have changed while the map was off the page
+  map.setPins(pins);
+  map.fit(
+    pins.map(({ position }) => position),
+    36,
+    true,
+  );
+  if (!isNewStop) return;
+
+  map.setLine([]);
+  /** @type {api.GetPlanRouteResponse} */
+  const { plan = [], legs = [] } = await ask("CourierService/GetPlanRoute", { courierId }).catch(() => ({}));
+  const index = plan.findIndex((planned) => planned.jobId === jobId && planned.stopId === stopId);
+  if (key === followed.key) map.setLine(legs[index]?.positions ?? []);
 }

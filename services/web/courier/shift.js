@@ -61,6 +61,8 @@ export const state = {
   work: null,
   policy: null,
   earnings: null,
+  /** The pay for the latest ride, delivery or tour, in minor units. */
+  tripPay: 0,
   /** The cash that the courier still has after a shift, in minor units. */
   cash: 0,
   /** @type {api.GetRunResponse[]} Today's and tomorrow's itineraries, if the courier has reserved jobs. */
@@ -99,7 +101,7 @@ export async function load(id, redraw) {
 
 /** Clear the jobs and notices from the phone. Queued reports are kept, and sent when their courier signs in again. */
 export function forget() {
-  Object.assign(state, { work: null, earnings: null, cash: 0, runs: [], rides: [], notices: [] });
+  Object.assign(state, { work: null, earnings: null, tripPay: 0, cash: 0, runs: [], rides: [], notices: [] });
   return outbox.saveState(state);
 }
 
@@ -156,7 +158,7 @@ function addExpense(job, { kind, minorUnits: amount }) {
  */
 function withReports(known) {
   /** @type {api.Job & { hasEnded?: boolean }} */
-  const job = structuredClone(known);
+  const job = structuredClone({ ...known, courier: undefined }); // changing ETAs must not re-render the cards
   for (const { method, request } of outbox.entries)
     if (method === "PayService/AddExpense" && request.jobId === job.jobId) addExpense(job, request);
   for (const { request, effect } of outbox.entries.filter((entry) => entry.effect && entry.jobId === job.jobId))
@@ -197,7 +199,9 @@ export const usesMeter = ({ kind, fare, hasAgreedFare }) =>
   fare.lines.some((line) => line.kind === "PRICE_LINE_KIND_BASE");
 
 const openJobs = () => (state.work?.jobs ?? []).map(withReports).filter(({ hasEnded }) => !hasEnded);
-export const jobsAboard = () => openJobs().filter((job) => job.state === "JOB_STATE_PICKED_UP");
+/** @param {api.Job} job */
+const isAboard = (job) => job.state === "JOB_STATE_PICKED_UP";
+export const jobsAboard = () => openJobs().filter(isAboard);
 /**
  * @param {api.Job} job
  * @param {api.JobStop} stop
@@ -232,11 +236,23 @@ function noteRides() {
   const ended = state.rides
     .filter((ride) => !jobs.some(({ jobId }) => jobId === ride.jobId))
     .map((ride) => ({ endedAt: now(), ...ride }));
-  const inCar = jobs.filter((job) => isRide(job) && job.state === "JOB_STATE_PICKED_UP");
+  const inCar = jobs.filter((job) => isRide(job) && isAboard(job));
   state.rides = [
     ...inCar.map(({ jobId, number, expenses }) => ({ jobId, number, expenses })),
     ...ended.filter(isRecent),
   ];
+}
+
+/**
+ * Add newly earned pay to `tripPay`. A trip lasts until nobody and nothing is on board.
+ * @param {api.GetCourierResponse} work
+ */
+function notePay(work) {
+  if (!state.work) return;
+  const [wasLoaded, isLoaded] = [state.work, work].map(({ jobs = [] }) => jobs.some(isAboard));
+  const [before, after] = [state.work, work].map(({ courier }) => Number(courier?.shiftPayMinorUnits ?? 0));
+  if (after < before || (!wasLoaded && (isLoaded || after > before))) state.tripPay = 0;
+  if (after > before && state.work.jobs) state.tripPay += after - before;
 }
 
 /** Return the rides that have just ended, newest first. */
@@ -482,6 +498,7 @@ async function readState() {
   await Promise.all([labelHandovers(work.jobs ?? []), ...rides.flatMap(({ stops }) => stops).map(labelStop)]);
   showLosses(work, sent);
   showChanges(work);
+  notePay(work);
   state.work = work;
   market.time = now();
   await outbox.saveState(state, sent);

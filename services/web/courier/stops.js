@@ -2,9 +2,10 @@
 import { deviceTime, freshFix, navigationTo, place } from "/assets/courier/device.js";
 import { paymentFields, reprice } from "/assets/courier/fare.js";
 import * as outbox from "/assets/courier/outbox.js";
+import { stopMap } from "/assets/courier/places.js";
 import { codeField, photoField, signatureField } from "/assets/courier/proofs.js";
 import { expenseButton, rideFacts, rideName, waitLine } from "/assets/courier/rides.js";
-import { isHourly, openStops, report, state, sync, usesMeter } from "/assets/courier/shift.js";
+import { isHourly, link, now, openStops, report, state, sync, usesMeter } from "/assets/courier/shift.js";
 import { described } from "/assets/courier/visits.js";
 import { describeLoad } from "/assets/shared/amounts.js";
 import {
@@ -19,10 +20,10 @@ import {
   openDialog,
   toast,
 } from "/assets/shared/elements.js";
-import { shortTime } from "/assets/shared/formats.js";
+import { epoch, minutes, shortTime } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
-import { AMOUNT, currencyOf, minorUnitsOf, moneyOf } from "/assets/shared/money.js";
-import { HANDOVER, isRide, RETURN, stopName } from "/assets/shared/stops.js";
+import { AMOUNT, currencyOf, minorUnits, minorUnitsOf, money, moneyOf, sum } from "/assets/shared/money.js";
+import { etaOf, HANDOVER, isRide, RETURN, stopName, stopOf } from "/assets/shared/stops.js";
 
 /** @import { RouteStop } from "/assets/courier/shift.js" */
 /** @import { DescribedStop } from "/assets/courier/visits.js" */
@@ -431,6 +432,27 @@ function factsOf(stop) {
   ];
 }
 
+const arrival = el("strong");
+
+/**
+ * Update the live arrival time without re-rendering the card. It is omitted without a network, as it would be stale.
+ * @param {RouteStop} stop
+ */
+export function updateArrival({ jobId, stopId, arriveTime }) {
+  const job = state.work.jobs.find((held) => held.jobId === jobId);
+  const eta = !link.isAway && !arriveTime && etaOf(job, stopOf(job, stopId));
+  const values = eta && { time: shortTime(eta), duration: minutes(Math.max(epoch(eta) - now(), 60)) };
+  arrival.textContent = values ? gettext("Arrive {time} · {duration}", values) : "";
+}
+
+/** @param {RouteStop[]} visit */
+function arrivalAndPay(visit) {
+  const pay = sum(visit.map(({ job }) => minorUnits(job.pay.total.minorUnits)));
+  const amount = money(pay, currencyOf(visit[0].job.pay.total));
+  const earned = !isHourly() && pay > 0n && el("strong", {}, gettext("You earn {amount}", { amount }));
+  return el("p", { class: "title" }, arrival, earned);
+}
+
 /**
  * Create the card for a visit. Details that all its stops share appear once, and the rest appear in one row per job.
  * @param {DescribedStop[]} visit
@@ -476,6 +498,7 @@ export function visitCard(visit) {
     "section",
     { id: "stop", class: "card stack", "aria-label": gettext("Next stop") },
     ...headingOf(visit),
+    arrivalAndPay(visit),
   );
   if (instructions) card.append(el("p", { class: "notice info" }, instructions));
   const parts = [
@@ -484,6 +507,7 @@ export function visitCard(visit) {
     factList(facts),
     goods && goodsList(goods),
     stopButtons(stop, phone),
+    !stop.hasArrived && stopMap,
     stop.isRide && stop.job.state === "JOB_STATE_PICKED_UP" && expenseButton(stop.job),
   ];
   card.append(...parts.filter(Boolean));
@@ -520,8 +544,8 @@ function goodsList(goods) {
 
 /** @param {DescribedStop} stop */
 function stopButtons({ place, details, job }, phone) {
-  const link = { class: "button large", href: navigationTo(place.position), target: "_blank", rel: "noreferrer" };
-  const buttons = el("div", { class: "halves" }, el("a", link, icon("navigate"), gettext("Navigate")));
+  const attributes = { class: "button large", href: navigationTo(place.position), target: "_blank", rel: "noreferrer" };
+  const buttons = el("div", { class: "halves" }, el("a", attributes, icon("navigate"), gettext("Navigate")));
   if (phone)
     buttons.append(
       callLink(phone, details?.phone || isRide(job) ? gettext("Call") : gettext("Call the client"), "large"),

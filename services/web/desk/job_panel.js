@@ -383,7 +383,7 @@ export async function jobPanel(jobId) {
     loadNames([job.courierId, job.reservation?.courierId]),
     labelHandovers([job]),
   ]);
-  const listed = board.jobs.get(jobId);
+  const listed = holder?.jobs?.find((held) => held.jobId === jobId) ?? board.jobs.get(jobId);
   if (listed?.sequence === job.sequence) job.courier = listed.courier; // the same ETAs as in the lists
   const title = numberOf(job);
   const buttons = [smallButton(gettext("Tracking link"), () => showTrackingLink(job))];

@@ -123,7 +123,8 @@ let starting = null;
 /** Render the Measures tab. `seesPeople` is whether the user may read all decisions, including who they affect. */
 export function showMeasures(overview, { seesPeople, seesCurves }) {
   starting ??= startBoards($("boards"), seesCurves);
-  starting.then((boards) => boards.showValues({ ...overview.measures, state: readState(overview) }, overview.audit));
+  const values = { ...overview.measures, state: readState(overview) };
+  starting.then((boards) => boards.showValues(values, overview.audit, overview.policy_notes));
   showRound(overview.round);
   showDecisions(overview.decisions, seesPeople);
 }

@@ -42,7 +42,11 @@ function versionOf({ kind, id }) {
     livePosition?.unreachable,
     jobIds
       .map((jobId) => board.jobs.get(jobId))
-      .map((job) => [job?.sequence, shortTime(job?.courier?.expectedDropoffTime)]),
+      .map((job) => [
+        job?.sequence,
+        shortTime(job?.courier?.expectedPickupTime),
+        shortTime(job?.courier?.expectedDropoffTime),
+      ]),
     board.needs.filter(({ subject, jobIds: proposed }) => subject === id || proposed?.includes(id)).map(needVersion),
   ]);
 }

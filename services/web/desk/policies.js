@@ -2,7 +2,7 @@
 import { policyPreview } from "/assets/month/policy_preview.js";
 import { openMarketTariff, openMarketWage } from "/assets/month/tariff.js";
 import { ask, requestId } from "/assets/shared/calls.js";
-import { $, attempting, choice, table } from "/assets/shared/elements.js";
+import { $, attempting, choice, el, table } from "/assets/shared/elements.js";
 import { seconds, span, when } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
 import { viewerId } from "/assets/shared/session.js";
@@ -22,7 +22,7 @@ function say(text, isError = false) {
 /** Load and show the policy in force and the list of presets. */
 export async function showPolicy() {
   try {
-    const [{ policy, announced }, { presets = [] }] = await Promise.all([
+    const [{ policy, announced, prices }, { presets = [] }] = await Promise.all([
       ask("OversightService/GetPolicy", {}),
       ask("OversightService/ComparePolicy", {}),
     ]);
@@ -38,6 +38,7 @@ export async function showPolicy() {
           time: when(announced.effectiveTime),
         }),
     ].join(" ");
+    $("policy-rules").replaceChildren(...prices.map((paragraph) => el("li", {}, paragraph)));
     $("policy-base").replaceChildren(
       ...choice({}, [["", gettext("the policy in force")], ...presets.map((name) => [name, name])]).children,
     );

@@ -53,7 +53,7 @@ export async function showMonth(container) {
   const error = errorLine();
   const heading = el("h2", { tabindex: "-1", "aria-live": "polite" });
   const state = el("span");
-  const body = el("div", { class: "stack" });
+  const body = el("div", { class: "stack" }, el("p", { class: "quiet" }, gettext("Loading…")));
   /** @type {api.GetMonthResponse} */
   let summary = null;
   let policy = null;
@@ -149,6 +149,7 @@ export async function showMonth(container) {
     ),
   );
   await attempting(error, load)();
+  if (!summary) body.replaceChildren();
 }
 
 /**

@@ -30,6 +30,7 @@ import { market, money, moneyOf } from "/assets/shared/money.js";
 import { billOf, describeVehicle, totalOf } from "/assets/shared/ride.js";
 import { dropoffOf, duePickupOf, labelStop, routeOf, stopFailure, stopName } from "/assets/shared/stops.js";
 
+const FEE_REFRESH_MS = 5000;
 const states = (names) => names.split(" ").map((name) => `JOB_STATE_${name}`);
 const BEFORE_PICKUP = states("SCHEDULED QUEUED OFFERED ASSIGNED AT_PICKUP");
 const OPEN = [...BEFORE_PICKUP, ...states("PICKED_UP")];
@@ -325,6 +326,8 @@ async function confirmCancel({ jobId, number }) {
     ],
     "narrow",
   );
+  const timer = setInterval(() => showFee().catch(() => {}), FEE_REFRESH_MS); // `cancel` checks the fee again
+  dialog.addEventListener("close", () => clearInterval(timer));
 }
 
 // --- Startup

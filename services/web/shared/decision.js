@@ -43,6 +43,7 @@ const inSeconds = (cost) => `${number(Number(cost ?? 0) / 1000)} s`;
 
 /** Return the label for an input or a cost term. Terms use the same labels as the notice to couriers. */
 function labelOf(path, labels = []) {
+  if (path === "couriers_eligible") return gettext("couriers compared");
   const label = labels.find((term) => path === term.name || path === `cost.${term.name}`)?.label;
   if (!label) return words(path);
   return path.startsWith("cost.") ? `${words("cost")} – ${label}` : label;
@@ -89,14 +90,14 @@ function reason(offer, labels) {
   return [
     others.length
       ? table(
-          gettext("Couriers compared, lowest cost first"),
+          gettext("The best other matches, lowest cost first"),
           [gettext("courier"), [gettext("cost"), "number"], [gettext("to the pickup"), "number"], ""],
           others,
         )
       : null,
     filters.length
       ? table(
-          gettext("Couriers who could not take the job"),
+          gettext("Couriers who were left out"),
           [gettext("eligibility filter"), [gettext("couriers"), "number"]],
           filters,
         )

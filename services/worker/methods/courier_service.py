@@ -38,10 +38,12 @@ from services.worker.methods.writes import build_command, write
 from services.worker.privacy.media_types import detect_media_type
 from services.worker.streams.offer_stream import Connect, stream_offers
 from services.worker.streams.sessions import Sessions
+from services.worker.streams.watches import CourierViews
 
 
 class CourierService:
-    def __init__(self, runtime: MarketRuntime, sessions: Sessions, connect: Connect) -> None:
+    def __init__(self, runtime: MarketRuntime, sessions: Sessions, connect: Connect, views: CourierViews) -> None:
+        self._views = views
         self._runtime = runtime
         self._sessions = sessions
         self._connect = connect
@@ -288,7 +290,7 @@ class CourierService:
             courier = self._runtime.positions.courier_view(courier_id)
             offer = queries.offers(market).get(courier.offer_id)
             quiet_us = queries.quiet_since_us(market, courier_id, self._runtime.clock.now())
-            return courier_pb.GetCourierResponse(
+            response = courier_pb.GetCourierResponse(
                 courier=courier,
                 quiet_since=timestamp(quiet_us) if quiet_us else None,
                 offer=copy_offer_for_courier(offer) if offer is not None else None,
@@ -302,6 +304,8 @@ class CourierService:
                 pickup_waits=queries.pickup_waits(market, courier_id),
                 paid_by_hour=queries.is_paid_by_hour(market, courier_id),
             )
+            self._views.add_to(response.jobs, with_position=False, as_planned=True)
+            return response
 
         return await self._runtime.read(view)
 

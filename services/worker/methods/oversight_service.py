@@ -13,7 +13,7 @@ from dispatcher.core.roles import Role
 from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import timestamp
 from dispatcher.explain.decisions import explain
-from dispatcher.explain.notice import build_short_notice, find_changed_sentences
+from dispatcher.explain.notice import build_short_notice, describe_prices, find_changed_sentences
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from dispatcher.market.shared.tariff_checks import describe_hidden_zone_prices
@@ -82,6 +82,7 @@ class OversightService:
         response.short_notice.extend(
             build_short_notice(queries.policy_for(self._runtime.market, call.caller.person_id), language, today=today)
         )
+        response.prices.extend(describe_prices(current, language, today))
         if not response.HasField("announced"):
             return response
 

@@ -165,7 +165,7 @@ class FiringAlerts:
             id=self._sources.runtime.market.derive_id("alert", *label_parts),
             kind=oversight_pb.ATTENTION_KIND_ALERT,
             subject=name,
-            since=since,
+            since=timestamp(self._sources.runtime.clock.from_wall(since.ToMicroseconds())),
             sentence=f"{sentence}.",
             job_id=fields.get("job_id", ""),
             courier_id=fields.get("courier_id", ""),

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Iterator, Mapping
+from collections.abc import AsyncGenerator, Iterator, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -100,7 +100,9 @@ class Board:
             couriers_online=online.size, tours=queries.planned_tours(market, self._size)
         )
 
-        for kind, indices in group_jobs(rows, self._runtime.clock.now()):
+        now_us = self._runtime.clock.now()
+        late_rows = self._live.find_rows(self._live.find_late_pickups(now_us))
+        for kind, indices in group_jobs(rows, now_us, late_rows):
             job_ids = [self._live.ids[index] for index in indices[: self._size].tolist()]
             board.groups.add(kind=kind, job_ids=job_ids, count=indices.size)
         board.couriers.extend(
@@ -148,11 +150,14 @@ class Board:
         )
 
 
-def group_jobs(rows: Ints, now_us: int) -> Iterator[tuple[lists_pb.JobGroupKind.ValueType, Ints]]:
-    """Yield each group of active jobs with its row indices, sorted most urgent first."""
+def group_jobs(
+    rows: Ints, now_us: int, late_pickups: Sequence[int]
+) -> Iterator[tuple[lists_pb.JobGroupKind.ValueType, Ints]]:
+    """Yield each group of active jobs with its row indices, sorted most urgent first. ``late_pickups`` are rows."""
     order = np.lexsort((rows[:, Column.TIE], rows[:, Column.PLACED_US], rows[:, Column.DUE_US]))
     states = rows[order, Column.STATE]
-    is_late = (states > 0) & (rows[order, Column.PROMISE_US] < now_us)  # unused rows have state 0
+    is_late = (rows[order, Column.PROMISE_US] < now_us) | np.isin(order, late_pickups)
+    is_late &= states > 0  # unused rows have state 0
 
     yield lists_pb.JOB_GROUP_KIND_LATE, order[is_late]
     for kind, group_states in STATES.items():

@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import lru_cache
+from itertools import pairwise
 from typing import Any
 
 from pydantic_core import to_json
@@ -197,6 +198,12 @@ def _summarise_round(moment: Moment) -> dict[str, Any] | None:
         "gates": rounds.removed,
         "stages_ms": {stage: seconds * 1000 for stage, seconds in moment.stages_s.items()},
     }
+
+
+async def read_policy_notes(log: LogReader, milestones: Sequence[int]) -> dict[int, str]:
+    """Return the description of each policy version that changed it. ``milestones`` is ``Records.milestones``."""
+    policies = [event.policy_set.policy for event in await log.read_among(milestones) if event.HasField("policy_set")]
+    return {new.version: new.description for old, new in pairwise(policies) if new.description != old.description}
 
 
 # --- Recent decisions

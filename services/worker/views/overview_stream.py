@@ -38,6 +38,7 @@ from services.worker.views.overview import (
     get_current_moment,
     map_to_cells,
     read_latest_decisions,
+    read_policy_notes,
 )
 
 # Maximum number of attention items shown on the desk. The per-kind counts still include all items.
@@ -68,6 +69,8 @@ class OverviewStream:
         self._next_s = 0.0
         # Reused if the database is unavailable.
         self._decisions: list[Decision] = []
+        self._policy_notes: dict[int, str] = {}
+        self._noted_version = 0
 
     async def watch(self, viewer: Role | Literal["public"]) -> AsyncIterator[MarketOverview]:
         """Yield the current overview and each subsequent one. Slow viewers skip straight to the latest.
@@ -93,6 +96,10 @@ class OverviewStream:
         runtime = self._sources.runtime
         with contextlib.suppress(*DATABASE_ERRORS):
             self._decisions = await read_latest_decisions(runtime.database.store, runtime.measures.sequence)
+            records = runtime.measures.records
+            if (version := records.policy.version) != self._noted_version:
+                self._policy_notes = await read_policy_notes(runtime.database.store, list(records.milestones))
+                self._noted_version = version
 
         await sources.readings.refresh()
 
@@ -118,6 +125,7 @@ class OverviewStream:
         moment = get_current_moment(sources)
         counts = build_overview(moment, build_cell_rows(totals)) | build_summary(sources, attention_items)
         counts["silent"] = len(stale)
+        counts["policy_notes"] = self._policy_notes
         counts["audit"] = None if sources.audit.summary is None else MessageToDict(sources.audit.summary)
         await steps.pause()
 

@@ -81,7 +81,8 @@ def test_no_two_panels_share_a_title() -> None:
 def test_the_first_dashboard_answers_two_questions_on_one_screen() -> None:
     panels = DASHBOARDS[BOARDS[0].uid]["panels"]
     questions = [panel["title"] for panel in panels if panel["type"] == "row"]
-    assert questions == ["Is the market healthy?", "How are couriers treated?"]
+    assert questions == ["How are couriers treated?", "Are clients being served?"]
+    assert len(panels) - len(questions) <= 14
     assert max(panel["gridPos"]["y"] + panel["gridPos"]["h"] for panel in panels) <= 22
 
 
@@ -175,7 +176,7 @@ def test_each_market_shows_earnings_in_units_of_its_own_currency(tmp_path: Path)
         series[f'gig_courier_time_seconds{{{market}, phase="P3"}}'] = "0+3600x10"
         series[f'gig_pay_minor{{{market}, line="base", currency="{currency}"}}'] = "0+1247x10"
         series[f'gig_currency_minor_units{{{market}, currency="{currency}"}}'] = f"{minor_units}+0x10"
-        (expr,) = queries(TITLED["Earnings per online hour"], currency).values()
+        (expr,) = queries(TITLED["Mean earnings per online hour"], currency).values()
         expected[expr] = {f'{{currency="{currency}"}}': shown}
     check(tmp_path, series, expected)
 

@@ -33,7 +33,7 @@ QUERIES |= {
 # The shares that can leave the range by definition.
 UNBOUNDED = {
     "Take rate",  # wages and top-ups can exceed fares, and pay can be taken back
-    "Unpaid time and take rate: take rate",
+    "Take rate over time: take rate",
     "Surge pass-through",  # a policy can pay more surge than it charges
     "CPU: {{role}}",  # a process can use several cores
 }

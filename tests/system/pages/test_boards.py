@@ -19,6 +19,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import oversight_service_pb2_grpc as oversight_rpc
 from load_tests.load_generator.processes.server import ServerProcess, running_server
 from services.metrics.boards import BOARDS
+from services.metrics.boards.server import CLUSTER
 from tests.support.browser import check_accessible
 from tests.support.signing import signed_channel
 from tests.support.stream import go_online
@@ -26,6 +27,8 @@ from tests.support.tools import require_program
 from tests.system.pages.charts import find_panel
 from tests.system.pages.desk import POLICY, TIME_ZONE
 
+READ_COLOURS = """lists => lists.map((list) =>
+  Object.fromEntries([...list.children].map((item) => [item.childNodes[1].data, item.firstChild.style.color])))"""
 IN_PARIS = (("gig-market", "paris"),)
 
 
@@ -77,7 +80,7 @@ async def go_online_and_change_policy(server: ServerProcess) -> None:
 
         oversight = oversight_rpc.OversightServiceStub(channel)
         policy = (await oversight.GetPolicy(oversight_pb.GetPolicyRequest(), metadata=IN_PARIS)).policy
-        policy.name = "second"
+        policy.description = "Pay <b>cut"
         change = oversight_pb.SetPolicyRequest(request_id="2", operator_id="olu", policy=policy)
         await oversight.SetPolicy(change, metadata=IN_PARIS)
 
@@ -86,40 +89,48 @@ async def test_the_boards_follow_the_operators_own_market_on_its_clock(server: S
     async with await browser.new_page() as page:
         errors: list[Exception] = []
         page.on("pageerror", lambda error: errors.append(error))
-        await page.goto(build_link(server, "/?tab=measures&period=86400"))
+        await page.goto(build_link(server, "/?tab=measures&period=86400&board=gig-market"))
         online = find_panel(page, "Couriers online")
-        chart = find_panel(page, "Courier activity").locator(".chart")
+        chart = find_panel(page, "Jobs per hour").locator(".chart")
         await expect(chart).to_be_visible()
         await expect(online.locator("strong.error")).to_have_text("0")
 
         await go_online_and_change_policy(server)
         await expect(online.locator("strong:not(.error)")).to_have_text("1")
-        await expect(chart.locator(".annotation")).to_have_text("policy 2")
+        await expect(chart.locator(".annotation")).to_have_text("Pay <b>cut")
 
         await chart.hover()
-        await expect(chart.locator(".hoverlayer")).to_contain_text(re.compile(r"\d\d:\d\d.*waiting for jobs [01]"))
+        await expect(chart.locator(".hoverlayer")).to_contain_text(re.compile(r"\d\d:\d\d.*placed 0"))
         axis = await chart.evaluate("chart => chart.layout.xaxis")
         tick = datetime.fromtimestamp(axis["tickvals"][0], ZoneInfo(TIME_ZONE))
         assert axis["ticktext"][0].startswith(f"{tick:%H:%M}")
         await check_accessible(page, "#boards")
 
         await page.set_viewport_size({"width": 360, "height": 800})
-        for board in BOARDS:
+        await expect(page.get_by_role("button", name="Cluster")).to_have_count(0)
+        colours: dict[str, str] = {}
+        for board in (board for board in BOARDS if board is not CLUSTER):
             await page.get_by_role("button", name=board.title).click()
             drawn = page.locator(".board[aria-busy=false]")
-            await expect(drawn.locator(".card:visible")).to_have_count(sum(len(row.panels) for row in board.rows))
+            panels = [panel for row in board.rows for panel in row.panels]
+            await expect(drawn.locator(".card:visible")).to_have_count(sum(not panel.needs_ten for panel in panels))
+            withheld = sum(any(panel.needs_ten for panel in row.panels) for row in board.rows)
+            await expect(drawn.locator(".withheld:visible")).to_have_count(withheld)
+            for legend in await drawn.locator(".latest").evaluate_all(READ_COLOURS):
+                assert len(set(legend.values())) == len(legend), "a chart's series have different colours"
+                assert all(colours.setdefault(name, colour) == colour for name, colour in legend.items())
             assert not re.search(r"NaN|undefined|\$window|\{|\w_\w|cannot compute", await drawn.inner_text())
             assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
         await page.reload()
-        await expect(find_panel(page, "Markets served")).to_contain_text("Only for operators of all markets")
+        await expect(find_panel(page, "Memory")).to_contain_text("Only for operators of all markets")
         assert errors == []
 
 
 async def test_without_plotly_a_chart_keeps_its_latest_values(server: ServerProcess, browser: Browser) -> None:
     async with await browser.new_page(locale="de") as page:
         await page.route("**/plotly.min.js", lambda route: route.fulfill(content_type="text/javascript", body=""))
-        await page.goto(build_link(server, "/measures"))
+        await page.goto(build_link(server, "/measures?board=gig-dispatch"))
 
         panel = find_panel(page, "Was Kuriere tun")
         await expect(panel).to_contain_text("im Auftrag 0")

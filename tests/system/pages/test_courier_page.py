@@ -255,6 +255,8 @@ async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shif
     await expect(phone.question.get_by_text("You were")).to_be_visible()
 
     await phone.accept()
+    await expect(phone.stop).to_contain_text(f"You earn {dollars(job.pay.total.minor_units)}")
+    await expect(phone.stop).to_contain_text(re.compile(r"Arrive \d+:\d\d"))
     await phone.do_next_stop()
     for text in (f"Job #{job.number}", "12 Mill Lane", "Third floor", "Reception", "2 × Bread", "Collect $12.50"):
         await expect(phone.stop).to_contain_text(text)
@@ -265,7 +267,8 @@ async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shif
     await phone.do_next_stop()
     done = await shift.result(job)
     assert (done.state, done.money.held_minor_units) == (job_pb.JOB_STATE_COMPLETED, 0)
-    await expect(page.locator("#earnings")).to_contain_text(dollars(done.money.pay_minor_units))
+    for place_on_page in ("#earnings", "#earned"):
+        await expect(page.locator(place_on_page)).to_contain_text(dollars(done.money.pay_minor_units))
 
     await phone.tap(phone.button("Go offline"))
     await phone.all_sent()
@@ -560,9 +563,7 @@ async def test_an_offer_never_takes_the_place_of_the_buttons_of_a_stop(shift: Sh
     await phone.page.evaluate(TAKES_TAPS_AT_ONCE)
     offered = await shift.order()
     assert not await phone.page.evaluate("takesTaps")
-    await expect(phone.question).to_contain_text(
-        re.compile(r"Drop-off after [\d.]+\sk?m(near|about \d+ km [a-z-]+ of) the pickup")
-    )
+    await expect(phone.question).to_contain_text(re.compile(r"Drop-off after [\d.]+\sk?m(near|[a-z-]+ of) the pickup"))
     box = await phone.question.get_by_role("button", name="Accept").bounding_box()
     assert box is not None
     assert box["y"] + box["height"] < 844 / 2

@@ -376,6 +376,8 @@ async def test_the_queue_shows_claims_and_passed_deadlines_and_suggests_no_resul
 async def test_a_policy_is_compared_before_it_is_published(desk, screen) -> None:
     await desk.open(screen, "?tab=policy")
     await expect(screen.locator("#policy-now")).to_contain_text("“desk”, version")
+    await expect(screen.locator("#policy-rules")).to_contain_text(re.compile(r"costs \S*\d.*pays \S*\d.*[Ss]urge"))
+    await screen.get_by_text("Advanced").click()
     await screen.get_by_label("Changes, in TOML").fill("[offer]\nx = 1")
     await screen.get_by_role("button", name="Compare").click()
     await expect(screen.locator("#policy-error")).to_contain_text("did you mean offers?")

@@ -35,7 +35,7 @@ async def test_the_desk_shows_jobs_and_couriers_of_each_hour_after_a_week(desk: 
 
     async with await browser.new_context() as context:
         page = await context.new_page()
-        await desk.open(page, "?tab=measures")
+        await desk.open(page, "?tab=measures&board=gig-dispatch")
         await expect(page.locator("#forecast-text")).to_contain_text("It appears here from")
         await expect(page.locator("#forecast-chart")).to_be_hidden()
 

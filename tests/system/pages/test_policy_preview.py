@@ -30,6 +30,7 @@ async def test_a_pay_cut_is_previewed_at_the_desk_and_shown_to_the_courier(brows
         await sign_in(page, server, "operator", "dora")
         await page.get_by_role("link", name="Policy").click()
         changes = 'pays = [{ kind = "JOB_KIND_RIDE", base = 1200 }]\nmatching.weights.job_age = 2'
+        await page.get_by_text("Advanced").click()
         await page.get_by_label("Changes, in TOML").fill(changes)
         await press(page, "Compare")
         await expect(page.get_by_role("row", name="Bo Lind")).to_contain_text("+$4.00", timeout=PREVIEW_MS)

@@ -42,7 +42,6 @@ _INPUTS = (
     "demand",
     "supply",
     "couriers considered",
-    "couriers eligible",
     "cost",
     "cost of the chosen",
     "stars",

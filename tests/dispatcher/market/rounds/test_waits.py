@@ -47,13 +47,13 @@ def test_each_filter_counts_the_couriers_that_it_removes() -> None:
         offer_pb.ELIGIBILITY_FILTER_VEHICLE: 1,
         offer_pb.ELIGIBILITY_FILTER_SKILLS: 1,
     }
-    assert found.sentence.startswith("No courier can take this job. Not eligible: 2 ")
+    assert found.sentence.startswith("No courier can take this job. Left out: 2 ")
 
 
 def test_the_explanation_follows_the_language() -> None:
     harness = crowd()
     found = harness.market.explain_wait("job", PositionDelta.none(), harness.now, language=CATALOGUE.language("de"))
-    assert found.sentence.startswith("Kein Kurier kann diesen Auftrag übernehmen. Nicht geeignet: 2 zu weit vom ")
+    assert found.sentence.startswith("Kein Kurier kann diesen Auftrag übernehmen. Nicht berücksichtigt: 2 zu weit vom ")
     check_translated(explained(harness).sentence, found.sentence)
 
 

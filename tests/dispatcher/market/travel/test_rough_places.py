@@ -49,7 +49,8 @@ def test_each_preset_offers_and_explains_the_direction_and_distance_of_a_trip(nu
     event = make_offer(MarketHarness(chosen), pickup, dropoff=dropoff, kind=chosen.pays[0].kind)
     offer = event.offer_made.offer
     words = offer.jobs[0].destination_area
-    assert words in [f"about {km} km {COMPASS[number % 8]} of the pickup" for km in (7, 8, 9)]
+    assert words == f"{COMPASS[number % 8]} of the pickup"
+    assert offer.jobs[0].rough_stops[0].distance_km in (7, 8, 9)
     assert words in explain(event, offer.offer_id, "bo", chosen).sentence
 
 
@@ -83,7 +84,7 @@ def test_the_direction_of_a_handed_over_job_begins_at_the_handover() -> None:
 
 def test_a_zone_that_covers_the_whole_market_does_not_replace_the_direction() -> None:
     place = find_place(HERE, AIRPORT, collection(square(-74.5, 40, 1, name="New York", rule="service_area")))
-    assert format_rough_place(place) == f"New York, about {place.distance_km} km south-east of the pickup"
+    assert format_rough_place(place) == "New York, south-east of the pickup"
 
 
 def test_neighbours_have_the_same_place_and_a_short_trip_has_no_direction() -> None:

@@ -99,10 +99,10 @@ async def test_a_courier_with_a_job_stays_on_the_board_and_a_candidate_during_an
 def test_each_job_in_progress_is_in_one_group_and_the_most_urgent_comes_first(jobs) -> None:
     rows = np.zeros((len(jobs), len(Column)), np.int64)
     rows[:, [Column.STATE, Column.PROMISE_US, Column.DUE_US]] = np.array(jobs, np.int64).reshape(-1, 3)
-    found = dict(group_jobs(rows, now_us=5))
+    found = dict(group_jobs(rows, now_us=5, late_pickups=[1]))
     assert sorted(np.concatenate(list(found.values()))) == [place for place, job in enumerate(jobs) if job[0]]
     assert set(found[lists_pb.JOB_GROUP_KIND_LATE]) == {
-        place for place, job in enumerate(jobs) if job[0] and job[1] < 5
+        place for place, job in enumerate(jobs) if job[0] and (job[1] < 5 or place == 1)
     }
     assert all((np.diff(rows[numbers, Column.DUE_US]) >= 0).all() for numbers in found.values())
 

@@ -17,17 +17,18 @@ from tests.system.pages.maps import shown
 pytestmark = pytest.mark.usefixtures("browser")
 
 
-async def arrive(page: Page, demo: DemoServer, signed_in: str = "") -> None:
-    """Open the tab, and wait until the market has a decision."""
-    await page.goto(f"{demo.url}/?tab=measures{signed_in}")
-    await page.locator("#decisions button").first.wait_for()
+async def arrive(page: Page, demo: DemoServer, signed_in: str = "", board: str = "gig-decisions") -> None:
+    """Open a dashboard, and wait until the market has a decision."""
+    await page.goto(f"{demo.url}/?tab=measures&board={board}{signed_in}")
+    await page.locator("#decisions button").first.wait_for(state="attached")
 
 
 @pytest.mark.usefixtures("large_libraries")
 async def test_the_tab_follows_the_market_and_loads_nothing_from_other_sites(demo: DemoServer, seen: Seen) -> None:
-    await arrive(seen.page, demo)
+    await arrive(seen.page, demo, board="gig-market")
+    await expect(seen.page.locator("#decisions")).to_be_hidden()
     await expect(seen.page.locator("#connection")).to_have_text("live")
-    await expect(find_panel(seen.page, "Earnings per online hour")).to_contain_text(re.compile(r"this week.*\$\d"))
+    await expect(find_panel(seen.page, "Mean earnings per online hour")).to_contain_text(re.compile(r"this week.*\$\d"))
     await expect(seen.page.locator("#round dd").first).to_have_text(re.compile(r"\d\d:\d\d:\d\d"))
     assert len(await read_all_measures(seen.page)) == len(CATALOGUE)
     await seen.page.get_by_role("button", name="All values").first.click()
@@ -41,14 +42,14 @@ async def test_the_tab_follows_the_market_and_loads_nothing_from_other_sites(dem
 async def test_the_page_asks_again_for_what_a_busy_server_refused(demo: DemoServer, seen: Seen) -> None:
     for path in ("session", "live/catalogue", "api/PageService/GetMapZones", "live/map"):
         await seen.page.route(f"{demo.url}/{path}", lambda route: route.fulfill(status=503), times=1)
-    await arrive(seen.page, demo)
+    await arrive(seen.page, demo, board="gig-market")
     await expect(find_panel(seen.page, "Take rate")).to_be_visible()
     await seen.page.get_by_role("link", name="Map").click()
     await shown(seen.page, "zones", 2)
 
 
 async def test_without_prometheus_an_operator_gets_present_values_and_the_reason(demo: DemoServer, seen: Seen) -> None:
-    await arrive(seen.page, demo, demo.signed_in("operator", "ann"))
+    await arrive(seen.page, demo, demo.signed_in("operator", "ann"), "gig-market")
     await expect(seen.page.locator("#boards").get_by_role("status")).to_contain_text("This server has no Prometheus.")
     await expect(find_panel(seen.page, "Unpaid time").locator("strong")).to_have_text(re.compile(r"\d%"))
     await expect(find_panel(seen.page, "Couriers online").locator("strong")).to_have_text(re.compile(r"[1-9]"))
@@ -97,7 +98,7 @@ async def test_other_people_see_how_an_offer_was_chosen_without_names(demo: Demo
     await expect(dialog).to_be_hidden()
 
 
-@pytest.mark.parametrize("path", ["/?tab=measures", "/me"])
+@pytest.mark.parametrize("path", ["/?tab=measures&board=gig-decisions", "/me"])
 @pytest.mark.usefixtures("large_libraries")
 async def test_the_pages_are_readable_on_a_phone_in_both_themes_and_by_a_screen_reader(
     demo: DemoServer, seen: Seen, path: str
