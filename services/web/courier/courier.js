@@ -434,7 +434,8 @@ function controls(question, next, isOnline) {
         .concat(endLabel(next)),
       () => visitControls(next, problem),
     ];
-  if (question && question.id !== askedEnRoute) return [question.id, () => answers(question.subject, problem)];
+  if (question?.id && question.id === askedEnRoute) return ["answers in the card", () => el("div")];
+  if (question) return [question.id, () => answers(question.subject, problem)];
   const leave = () => (canKeepGoods() ? goOfflineWithJobs() : goOffline());
   if (isOnline) return ["online", () => button(gettext("Go offline"), attempting(problem, leave), { class: "large" })];
   return ["offline", () => button(gettext("Go online"), attempting(problem, goOnline), { class: "large primary" })];

@@ -154,12 +154,11 @@ export async function followStop({ key, jobId, stopId, place }) {
   if (!stopMap.isConnected || (!isNewStop && view === followed.view)) return;
   followed = { key, view };
 
-  opening ??= StreetMap.open(stopMap, gettext("Map of the next stop")).then((map) => {
+  opening ??= StreetMap.open(stopMap, gettext("Map of the next stop")).then(async (map) => {
     stopMap.hidden = !map;
-    map?.drawLand();
-    return map;
+    return { map, hasLand: await map?.drawLand() };
   });
-  const map = await opening;
+  const { map, hasLand } = await opening;
   if (!map) return;
 
   const pins = [
@@ -171,7 +170,7 @@ export async function followStop({ key, jobId, stopId, place }) {
   map.fit(
     pins.map(({ position }) => position),
     36,
-    true,
+    hasLand,
   );
   if (!isNewStop) return;
 

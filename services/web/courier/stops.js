@@ -5,7 +5,7 @@ import * as outbox from "/assets/courier/outbox.js";
 import { stopMap } from "/assets/courier/places.js";
 import { codeField, photoField, signatureField } from "/assets/courier/proofs.js";
 import { expenseButton, rideFacts, rideName, waitLine } from "/assets/courier/rides.js";
-import { isHourly, link, now, openStops, report, state, sync, usesMeter } from "/assets/courier/shift.js";
+import { isHourly, link, openStops, report, state, sync, usesMeter } from "/assets/courier/shift.js";
 import { described } from "/assets/courier/visits.js";
 import { describeLoad } from "/assets/shared/amounts.js";
 import {
@@ -20,7 +20,7 @@ import {
   openDialog,
   toast,
 } from "/assets/shared/elements.js";
-import { epoch, minutes, shortTime } from "/assets/shared/formats.js";
+import { shortTime } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
 import { AMOUNT, currencyOf, minorUnits, minorUnitsOf, money, moneyOf, sum } from "/assets/shared/money.js";
 import { etaOf, HANDOVER, isRide, RETURN, stopName, stopOf } from "/assets/shared/stops.js";
@@ -441,15 +441,15 @@ const arrival = el("strong");
 export function updateArrival({ jobId, stopId, arriveTime }) {
   const job = state.work.jobs.find((held) => held.jobId === jobId);
   const eta = !link.isAway && !arriveTime && etaOf(job, stopOf(job, stopId));
-  const values = eta && { time: shortTime(eta), duration: minutes(Math.max(epoch(eta) - now(), 60)) };
-  arrival.textContent = values ? gettext("Arrive {time} · {duration}", values) : "";
+  arrival.textContent = eta ? gettext("Arrive at {time}", { time: shortTime(eta) }) : "";
 }
 
 /** @param {RouteStop[]} visit */
 function arrivalAndPay(visit) {
   const pay = sum(visit.map(({ job }) => minorUnits(job.pay.total.minorUnits)));
   const amount = money(pay, currencyOf(visit[0].job.pay.total));
-  const earned = !isHourly() && pay > 0n && el("strong", {}, gettext("You earn {amount}", { amount }));
+  const text = ngettext("This job pays {amount}", "These jobs pay {amount}", visit.length, { amount });
+  const earned = !isHourly() && pay > 0n && el("strong", {}, text);
   return el("p", { class: "title" }, arrival, earned);
 }
 

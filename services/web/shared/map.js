@@ -166,10 +166,11 @@ export class StreetMap {
     this.paint();
   }
 
-  /** Draw the zones as land if there are no street tiles and the viewer has permission to read zones. */
+  /** Draw the zones as land if there are no street tiles and the viewer has permission. Resolve to whether any are. */
   async drawLand() {
     const zones = this.#base.tiles ? null : await loadZones().catch(() => null);
     if (zones) this.setZones(zones);
+    return this.#zones.features.length > 0;
   }
 
   /** Replace a source's features. Does nothing if they are unchanged, because every update redraws the whole map. */

@@ -255,8 +255,8 @@ async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shif
     await expect(phone.question.get_by_text("You were")).to_be_visible()
 
     await phone.accept()
-    await expect(phone.stop).to_contain_text(f"You earn {dollars(job.pay.total.minor_units)}")
-    await expect(phone.stop).to_contain_text(re.compile(r"Arrive \d+:\d\d"))
+    await expect(phone.stop).to_contain_text(f"This job pays {dollars(job.pay.total.minor_units)}")
+    await expect(phone.stop).to_contain_text(re.compile(r"Arrive at \d+:\d\d"))
     await phone.do_next_stop()
     for text in (f"Job #{job.number}", "12 Mill Lane", "Third floor", "Reception", "2 × Bread", "Collect $12.50"):
         await expect(phone.stop).to_contain_text(text)
