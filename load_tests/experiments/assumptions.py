@@ -11,9 +11,8 @@ from dispatcher.core.money import format_money
 from dispatcher.core.times import MINUTE_US, SECOND
 from dispatcher.measures import Window
 from geo.units import Floats
-from load_tests.experiments.calibration_fitting import CALIBRATED, MIN_MARGIN_MINUTES
 from load_tests.experiments.comparison import Findings
-from load_tests.experiments.design import Experiment
+from load_tests.experiments.design import CALIBRATED, Experiment
 from load_tests.experiments.reactions import MONEY_FIELDS, SHORT_RUN_NOTE, describe_reactions, find_varied_fields
 from load_tests.simulation.behaviour.fitting import MIN_SAMPLES
 from load_tests.simulation.replay.day import build_modelled_roster
@@ -26,7 +25,7 @@ from services.analysis.page import Row, Section
 
 TITLE = "Assumed, not recorded"
 # The short and the long margin for which the range of results is estimated.
-MARGINS_MINUTES = (MIN_MARGIN_MINUTES, 60.0)
+MARGINS_MINUTES = (10.0, 60.0)
 
 
 def list_assumptions(

@@ -26,6 +26,7 @@ from geo.travel.fitting import are_plausible
 from geo.travel.roads.table import RoadTable
 from geo.units import Bools, Floats, Ints
 from gig.v1 import policy_pb2 as policy_pb
+from load_tests.experiments.design import CALIBRATED
 from load_tests.simulation.behaviour import settings as behaviours
 from load_tests.simulation.behaviour.fitting import MIN_SAMPLES, fit_boarding, fit_patience
 from load_tests.simulation.behaviour.settings import Behaviour, Chains, Legs, Shifts, Tariff, Usual
@@ -39,8 +40,6 @@ from load_tests.simulation.replay.travel import (
 from load_tests.traces.columns import get_places, to_floats, to_utc_us
 from load_tests.traces.reading import Trace
 
-# The name of a fitted policy or behaviour.
-CALIBRATED = "calibrated"
 # Days with less than this share of a typical day's requests contain only stray records, such as from faulty clocks.
 STRAY_SHARE = 0.1
 

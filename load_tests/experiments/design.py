@@ -15,6 +15,9 @@ from load_tests.simulation.behaviour.settings import Behaviour
 from load_tests.traces.errors import ExperimentError
 from load_tests.traces.writing import FILES
 
+# The name of a policy or behaviour that `gig calibrate` fitted.
+CALIBRATED = "calibrated"
+
 
 @dataclass(frozen=True, slots=True)
 class Variant:

@@ -85,10 +85,11 @@ def build_panels(row: Row) -> Iterator[AnyPanel]:
         numbers.append(AUDIT_AGE)
 
     for line, height in ((numbers, NUMBER_HEIGHT), (others, CHART_HEIGHT)):
-        for panel in line:
+        for index, panel in enumerate(line):
+            width = GRID_WIDTH * (index + 1) // len(line) - GRID_WIDTH * index // len(line)
             title = f"{panel.title} ({panel.span.value})"
             builder = BUILDERS[panel.kind](panel).title(title).description(panel.text).no_value(panel.empty)
-            yield builder.datasource(SOURCE).height(height).span(GRID_WIDTH // len(line))
+            yield builder.datasource(SOURCE).height(height).span(width)
 
 
 def _build_number(panel: Panel) -> stat.Panel:

@@ -170,8 +170,10 @@ class Fuzzer:
 
     async def restore(self) -> None:
         """Replace the fuzzed policy and zones by valid ones, end pauses, and read the market's time."""
+        *_, rules = await self._call_valid("OversightService/GetPolicy")
+        latest = rules and (rules.announced.policy if rules.HasField("announced") else rules.policy)
         calls: tuple[tuple[str, dict[str, Any]], ...] = (
-            ("OversightService/SetPolicy", {"policy": fuzzed_policy()}),
+            ("OversightService/SetPolicy", {"policy": fuzzed_policy(), "based_on": latest}),
             ("OversightService/SetZones", {"geojson": zones()}),
             *(("OperationsService/ResumeIntake", {"zone": zone, "reason": "restored"}) for zone in ("", ZONE)),
         )

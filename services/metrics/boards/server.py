@@ -168,12 +168,16 @@ INPUTS = Row(
             "Location age",
             "90% of positions are newer than this. Large markets ask idle couriers for fewer updates.",
             Unit.SECONDS,
-            {
-                "all couriers": current("gig_ping_age_seconds", 'share="0.9"'),
-                "seen by waiting clients": current("gig_watched_position_age_seconds", 'share="0.9"'),
-            },
+            current("gig_ping_age_seconds", 'share="0.9"'),
             empty="No couriers online in this period",
             limit=Limit(120, "PositionsStale"),
+        ),
+        lines(
+            "Location age seen by clients",
+            "90% of the positions that waiting clients see are newer than this.",
+            Unit.SECONDS,
+            current("gig_watched_position_age_seconds", 'share="0.9"'),
+            empty="No client is watching a pickup",
         ),
         lines(
             "Location updates per second",

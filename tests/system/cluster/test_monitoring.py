@@ -150,7 +150,7 @@ async def test_after_a_worker_is_lost_the_dashboard_shows_the_loss_and_every_pan
     await asyncio.to_thread(client.wait_until, f'up{{process="{lost}"}} == 0')
     await asyncio.to_thread(client.wait_until, f'gig_market_epoch{{market="paris", process!="{lost}"}}')
     await asyncio.to_thread(client.wait_until, 'rate(gig_bus_request_seconds_count{market="paris"}[30s]) > 0')
-    panels = [queries(panel, "paris").values() for panel in PANELS["gig-cluster"]]
+    panels = [queries(panel, "paris").values() for panel in (*PANELS["gig-cluster"], TITLED["CPU"], TITLED["Memory"])]
     assert max(sum(len(client.values(expr)) for expr in panel) for panel in panels) <= MAX_SERIES
     assert client.values(queries(TITLED["Processes down"], "paris")["Processes down"]) == [1]
     empty = [expr for panel in panels for expr in panel if not client.values(expr)]

@@ -57,8 +57,12 @@ from tests.system.metrics.stored import (
 HERE = (40.75, -73.98)
 # The market time between two scrapes. For Prometheus, they are a minute apart.
 STEP_US = 300 * SECOND
-# The cluster's dashboard is in tests/system/cluster/test_monitoring.py.
-SHOWN = {title: panel for title, panel in TITLED.items() if panel not in PANELS["gig-cluster"]}
+# The cluster's dashboard and the panels of process metrics are in tests/system/cluster/test_monitoring.py.
+SHOWN = {
+    title: panel
+    for title, panel in TITLED.items()
+    if panel not in (*PANELS["gig-cluster"], TITLED["CPU"], TITLED["Memory"])
+}
 RECORDED = [name for name in RULES if name.startswith("gig:")]
 LATE_TOTALS = "count_over_time(gig:totals[1d]) < scalar(max(count_over_time(gig:totals[1d])))"
 MISSING_DATA = 'ALERTS{alertname=~"DecisionsUnexplained|OffersIncomplete|ServerDown|MeasuresMissing"}'
@@ -71,6 +75,7 @@ NO_SUCH_EVENTS = {
     "Not audited yet",
     "No tracked jobs completed in this period",
     "No traffic learned",
+    "No client is watching a pickup",
     "No rejected orders in this period",
     "No area lost three jobs within an hour",
     "No audit result yet. An operator can get one by running `gig audit`.",

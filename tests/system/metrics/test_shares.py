@@ -41,8 +41,8 @@ UNBOUNDED = {
 NO_DATA = {"On-time rate", "Highest error rates: {{method}}", "Prices by source: {{source}}", "Prices by source: total"}
 # These come from process gauges that are either 0 or 1.
 NO_DATA |= {"Server and database availability: server", "Server and database availability: database"}
-# This one comes from a process's counter of busy seconds.
-NO_DATA |= {"Event loop utilisation"}
+# These come from a process's counter of busy seconds.
+NO_DATA |= {"Event loop utilisation: utilisation", "Event loop utilisation: backpressure"}
 
 
 def evaluate_shares(log: Sequence[Event], folders: pytest.TempPathFactory) -> dict[str, list[float]]:

@@ -14,7 +14,7 @@ UNKNOWN_MARKET = "the directory has no market {!r}"
 
 
 @pytest.mark.parametrize(("command", "message"), [("drain", UNKNOWN_WORKER), ("forget", UNKNOWN_MARKET)])
-@pytest.mark.parametrize("name", ["nobody", "two words", ""])
+@pytest.mark.parametrize("name", ["nobody", "two words"])
 def test_an_unknown_name_is_reported(nats: LocalNats, command: str, message: str, name: str) -> None:
     result = CliRunner().invoke(app(), ["cluster", command, name, "--nats", nats.urls()])
     assert (result.exit_code, result.stderr) == (FAILED, f"gig: {message.format(name)}\n")

@@ -794,7 +794,7 @@ async def test_an_arrival_just_after_unlocking_waits_for_a_fresh_fix(shift: Shif
 
     sent = []
     page.on("request", lambda request: sent.append(request.post_data or ""))
-    await shift.phone.arrive()
+    await shift.phone.tap(shift.phone.button("Arrived"))
     await shift.phone.all_sent()
     assert ["ARRIVED" in body for body in sent if "ARRIVED" in body or '"accuraciesMetres":[9]' in body] == [
         False,

@@ -251,7 +251,7 @@ def intervention_on(path: str, dealings: dict[str, str]) -> dict[str, Any]:
             "account": "ACCOUNT_COURIER_CASH",
             "direction": "PAYMENT_DIRECTION_PERSON_PAYS",
         },
-        "SetClientTariff": {"client_id": "audited-ann"},
+        "SetClientTariff": {"client_id": "audited-ann", "clear_fares": True},
         "SettleMonth": {
             "month": "2001-01",
             "periods": [{"person_id": "audited-gus", "account": 1, "last_sequence": 1}],

@@ -22,8 +22,9 @@ async def test_a_representative_reads_all_measures_of_a_busy_market_and_no_name(
     page = seen.page
     target = demo.process.target
     wallet = demo.process.wallet
-    await page.goto(f"{demo.url}/?tab=measures")
+    await page.goto(f"{demo.url}/?tab=measures&board=gig-incentives")
     await expect(find_panel(page, "Mean rating").locator("strong")).to_have_text(re.compile(r"\d"))  # a job is rated
+    await page.get_by_role("button", name="Overview").click()
     async with AsyncOperatorClient(target, "olu", wallet.token("operator", "olu")) as olu:
         people = {one.courier.courier_id async for one in olu.find_couriers()}
         people |= {job.client_id async for job in olu.find_jobs()}
