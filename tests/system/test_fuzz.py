@@ -170,10 +170,15 @@ class Fuzzer:
 
     async def restore(self) -> None:
         """Replace the fuzzed policy and zones by valid ones, end pauses, and read the market's time."""
-        *_, rules = await self._call_valid("OversightService/GetPolicy")
-        latest = rules and (rules.announced.policy if rules.HasField("announced") else rules.policy)
+        code = "FAILED_PRECONDITION"
+        while code == "FAILED_PRECONDITION":  # another caller changed the policy between the two calls
+            *_, rules = await self._call_valid("OversightService/GetPolicy")
+            latest = rules and (rules.announced.policy if rules.HasField("announced") else rules.policy)
+            change = {"operator_id": Role.OPERATOR, "policy": fuzzed_policy(), "based_on": latest}
+            code, text, _ = await self._call_valid("OversightService/SetPolicy", request_id=uuid.uuid4().hex, **change)
+        assert code == "OK", f"SetPolicy refused a valid request: {code}: {text}"
+
         calls: tuple[tuple[str, dict[str, Any]], ...] = (
-            ("OversightService/SetPolicy", {"policy": fuzzed_policy(), "based_on": latest}),
             ("OversightService/SetZones", {"geojson": zones()}),
             *(("OperationsService/ResumeIntake", {"zone": zone, "reason": "restored"}) for zone in ("", ZONE)),
         )
