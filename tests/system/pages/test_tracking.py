@@ -145,10 +145,10 @@ async def test_a_rider_orders_a_car_finds_it_and_tips_rates_and_contests(browser
         assert (job.kind, job.stops[0].loaded.persons, job.pays_cash) == (types_pb.JOB_KIND_RIDE, 2, False)
 
         bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
-        await bo.online((1.0275, 1.0))  # over a minute away, but near enough to confirm the arrival
+        await bo.online((1.03, 1.0))  # at the pickup, so that GPS confirms the arrival
         await bo.accept((await bo.offer()).offer_id)
         await link.reload()
-        await expect(link.locator("#range")).to_contain_text("Picks you up in about")
+        await expect(link.locator("#range")).to_have_text("Picks you up any moment")
         await expect(link.locator("#facts")).to_contain_text("K 4711")
         await expect(link.get_by_role("link", name="+376 300 001")).to_have_attribute("href", "tel:+376300001")
         await orders.get_by_role("button", name="Done").click()
