@@ -30,7 +30,9 @@ _TRAVEL_MODELS = frozenset(field.name for field in TravelPolicy.DESCRIPTOR.oneof
 
 def find_undone_changes(base: Policy, ours: Policy, theirs: Policy) -> list[tuple[str, str, str, str]]:
     """Return (path, their value, our value, meaning) for each of their changes that is missing from our policy."""
-    return diff_policies(merge_policies(base, theirs, ours), ours, with_labels=True)
+    filled = copy_message(ours)
+    fill_in(filled)  # as in the merge, so that a default does not count as their change
+    return diff_policies(merge_policies(base, theirs, ours), filled, with_labels=True)
 
 
 def find_removed_parameters(before: Policy, after: Policy) -> list[str]:

@@ -207,3 +207,11 @@ def test_the_market_refuses_an_edit_that_would_undo_one_that_its_author_has_not_
     harness.do(Command(requests[0]))
     with pytest.raises(WrongState, match=r"employment\.hourly_wage to \$16\.00"):
         harness.do(Command(requests[1]))
+
+
+@pytest.mark.parametrize("name", policy.preset_names())
+def test_defaults_are_not_mistaken_for_changes_by_someone_else(name: str) -> None:
+    base = policy.load(name)
+    ours = copy_message(base)
+    ours.matching.scheduling.offer_ahead.FromSeconds(1200)  # implies other defaults
+    assert find_undone_changes(base, ours, base) == []
