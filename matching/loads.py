@@ -31,11 +31,11 @@ class Dimension:
 
 # Listed in the same order as the fields in ``gig.v1.Load``.
 DIMENSIONS = (
-    Dimension("persons", "capacity_persons", "room for {amount:g} more persons is missing", is_passenger=True),
-    Dimension("parcels", "capacity_parcels", "room for {amount:g} more parcels is missing"),
+    Dimension("persons", "capacity_persons", "not enough seats ({amount:g} short)", is_passenger=True),
+    Dimension("parcels", "capacity_parcels", "not enough room for parcels ({amount:g} too many)"),
     Dimension("weight_grams", "capacity_weight_g", "the load is {amount:g} g too heavy", is_count=False),
     Dimension(
-        "wheelchairs", "capacity_wheelchairs", "room for {amount:g} more wheelchairs is missing", is_passenger=True
+        "wheelchairs", "capacity_wheelchairs", "not enough wheelchair spaces ({amount:g} short)", is_passenger=True
     ),
 )
 LOAD_FIELDS = tuple(dimension.name for dimension in DIMENSIONS)

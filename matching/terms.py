@@ -14,32 +14,72 @@ class Term(NamedTuple):
 
     Attributes:
         words: The human-readable name.
+        rule: What the term does, for couriers. ``{seconds}`` is its cost per minute, or ``income_gap``'s full bonus.
         note: When the term applies.
         sign: -1 for a bonus.
     """
 
     words: str
+    rule: str
     note: str = ""
     sign: int = 1
 
 
-_NOT_PARCELS = "It does not count for parcels on a tour."
 # Keyed by the name used in offers and in ``Weights``, in the solver's column order.
 COST_TERMS = {
-    "pickup_time": Term("time to the pickup", _NOT_PARCELS),
-    "lateness": Term("delay of the pickup", _NOT_PARCELS),
-    "overdue": Term("arrival after a promised time", "It includes any fixed cost of late stops."),
-    "detour": Term("detours", "It includes the cost of a slower vehicle. Detours do not count for parcels on a tour."),
-    "waiting_at_pickup": Term("waiting at the pickup"),
-    "deadhead": Term("extra driving", "It is the driving time beyond the fastest courier's direct trips of the jobs."),
-    "courier_time": Term(
-        "time lost for other jobs",
-        "It counts in full if as many jobs wait as there are couriers. With half as many jobs, it counts a quarter.",
+    "pickup_time": Term(
+        "time to the pickup",
+        "Closer couriers get priority. Each minute of travel time to the pickup adds {seconds} seconds to the cost.",
+        "Time to the pickup doesn't count for parcels on a multi-stop route.",
     ),
-    "courier_waiting": Term("time without a job", sign=-1),
+    "lateness": Term(
+        "pickup delay",
+        "The system avoids keeping clients waiting. Each minute of pickup delay adds {seconds} seconds to the cost.",
+        "Pickup delays don't count for parcels on a multi-stop route.",
+    ),
+    "overdue": Term(
+        "late arrival",
+        "Couriers who can arrive on time get priority. A late arrival adds {seconds} seconds to the cost for each "
+        "minute past the promised time.",
+        "The cost of arriving late includes any fixed cost per late stop.",
+    ),
+    "detour": Term(
+        "detours",
+        "Direct routes are preferred. Each minute spent on detours adds {seconds} seconds to the cost.",
+        "Time lost by using a slower vehicle counts as a detour. Other detours don't count for parcels on a "
+        "multi-stop route.",
+    ),
+    "waiting_at_pickup": Term(
+        "waiting at the pickup",
+        "The system avoids sending you too early. Each minute of waiting at the pickup adds {seconds} seconds to the "
+        "cost.",
+    ),
+    "deadhead": Term(
+        "extra driving",
+        "The system tries to keep driving to a minimum. Each minute of extra driving adds {seconds} seconds to the "
+        "cost.",
+        "Extra driving is any driving time on top of what the fastest courier would need to go straight from "
+        "pickup to drop-off.",
+    ),
+    "courier_time": Term(
+        "time unavailable for other jobs",
+        "The system tries to keep couriers free when it's busy. Time unavailable for other jobs adds up to {seconds} "
+        "seconds a minute to the cost.",
+        "Time unavailable for other jobs counts in full when there are as many waiting jobs as couriers. With "
+        "half as many jobs, only a quarter of it counts.",
+    ),
+    "courier_waiting": Term(
+        "time without a job",
+        "Couriers who have waited longer get some priority. Your time without a job takes {seconds} seconds off the "
+        "cost for each minute you've waited.",
+        sign=-1,
+    ),
     "income_gap": Term(
-        "earnings below the average",
-        "It is the share by which the pay per hour of the shift is below the average. An hourly wage does not count.",
+        "below-average earnings",
+        "Couriers with below-average earnings per hour get some priority. This takes up to {seconds} seconds "
+        "off the cost.",
+        "The further your pay per hour on this shift is below average, the more priority you get. Hourly "
+        "wages don't count towards this.",
         sign=-1,
     ),
 }

@@ -20,7 +20,7 @@ from gig.v1 import courier_service_pb2 as courier_pb
 from gig.v1 import events_pb2 as events_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 
-_WITHDRAWN = N_("The open offer of {jobs} to {courier} is withdrawn.")
+_WITHDRAWN = N_("The offer to {courier} for {jobs} will be withdrawn.")
 
 
 def describe_effects(events: Iterable[events_pb.Event], narrator: Narrator) -> list[str]:
@@ -63,24 +63,24 @@ def _describe_intervention(body: events_pb.OperatorActed, narrator: Narrator) ->
     intervention = body.intervention
     if intervention.kind == transparency_pb.INTERVENTION_KIND_SEND_NOTICE:
         return narrator.gettext(
-            "{courier} gets the notice “{notice}”.", courier=intervention.courier_id, notice=intervention.notice
+            "{courier} will get this message: “{notice}”", courier=intervention.courier_id, notice=intervention.notice
         )
 
     violations = narrator.describe_violations(intervention)
     if not violations:
         return ""
-    return narrator.gettext("The plan breaks constraints: {violations}.", violations=violations)
+    return narrator.gettext("This plan has conflicts: {violations}.", violations=violations)
 
 
 def _describe_offer_answer(body: events_pb.OfferAnswered, narrator: Narrator) -> str:
     is_accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
-    message = N_("{courier} has {jobs}.") if is_accepted else _WITHDRAWN
+    message = N_("{courier} will take {jobs}.") if is_accepted else _WITHDRAWN
     return narrator.gettext(message, courier=body.courier_id, jobs=narrator.name_jobs(body.job_ids))
 
 
 def _describe_reservation_answer(body: events_pb.ReservationAnswered, narrator: Narrator) -> str:
     is_accepted = body.outcome == courier_pb.OFFER_OUTCOME_ACCEPTED
-    message = N_("{courier} has reserved {jobs}.") if is_accepted else _WITHDRAWN
+    message = N_("Job {jobs} will be reserved for {courier}.") if is_accepted else _WITHDRAWN
     return narrator.gettext(message, courier=body.courier_id, jobs=narrator.name_job(body.job_id))
 
 
@@ -89,21 +89,21 @@ def _describe_offer(body: events_pb.OfferMade | events_pb.ReservationOffered, na
     jobs = narrator.name_jobs(job.job_id for job in offer.jobs)
 
     if offer.assigned:  # the courier is paid by the hour
-        return narrator.gettext("{courier} is assigned {jobs}.", courier=offer.courier_id, jobs=jobs)
+        return narrator.gettext("{courier} will be assigned {jobs}.", courier=offer.courier_id, jobs=jobs)
     if not offer.pay.minor_units:
-        return narrator.gettext("{courier} gets an offer of {jobs}.", courier=offer.courier_id, jobs=jobs)
+        return narrator.gettext("{courier} will get an offer for {jobs}.", courier=offer.courier_id, jobs=jobs)
     return narrator.gettext(
-        "{courier} gets an offer of {jobs} for {pay}.", courier=offer.courier_id, jobs=jobs, pay=offer.pay
+        "{courier} will get an offer of {pay} for {jobs}.", courier=offer.courier_id, jobs=jobs, pay=offer.pay
     )
 
 
 def _describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> str:
     if body.step == courier_pb.PROGRESS_STEP_COMPLETED:
-        message = N_("{courier} has completed {stop} of job {job}.")
+        message = N_("{courier} will be marked as having completed {stop} for job {job}.")
     elif body.step == courier_pb.PROGRESS_STEP_FAILED:
-        message = N_("{courier} leaves out {stop} of job {job}.")
+        message = N_("{courier} will skip {stop} for job {job}.")
     else:
-        message = N_("{courier} is at {stop} of job {job}.")
+        message = N_("{courier} will be marked as arrived at {stop} for job {job}.")
 
     stop = name_stop(body.purpose, body.stop, narrator.language)
     return narrator.gettext(message, courier=body.courier_id, stop=stop, job=body.job_id)
@@ -111,9 +111,9 @@ def _describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> s
 
 def _describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> str:
     job = body.job
-    message = N_("The trip of {job} is {distance}: fare {fare}, pay {pay}.")
+    message = N_("Job {job} will cover {distance}, with a fare of {fare} and courier pay of {pay}.")
     if job.paid_by_hour:
-        message = N_("The trip of {job} is {distance}: fare {fare}.")
+        message = N_("Job {job} will cover {distance}, with a fare of {fare}.")
     distance = narrator.format_distance(job.trip_distance_metres)
     return narrator.gettext(message, job=job.job_id, distance=distance, fare=job.fare.total, pay=job.pay.total)
 
@@ -126,29 +126,31 @@ def _describe_late_work(body: events_pb.LostJobCompleted, narrator: Narrator) ->
 _EFFECTS: Mapping[str, Describe] = require_known_keys(
     {
         "operator_acted": _describe_intervention,
-        "courier_arrived": describe_as(N_("{courier} is at the pickup of job {job}.")),
-        "job_picked_up": describe_as(N_("Job {job} is picked up.")),
+        "courier_arrived": describe_as(N_("{courier} will be marked as arrived at the pickup for job {job}.")),
+        "job_picked_up": describe_as(N_("Job {job} will be marked as picked up.")),
         "stop_reported": _describe_stop_report,
-        "job_completed": describe_as(N_("Job {job} is completed.")),
+        "job_completed": describe_as(N_("Job {job} will be marked as completed.")),
         "cash_reported": lambda body, narrator: describe_cash_taken(body.report, narrator),
         "lost_job_completed": _describe_late_work,
         "job_corrected": describe_correction,
-        "job_queued": describe_as(N_("Job {job} waits for a courier again, at its price.")),
-        "job_handed_over": describe_as(N_("{courier} hands job {job} over.")),
-        "job_cancelled": describe_as(N_("Job {job} is cancelled.")),
-        "job_failed": describe_as(N_("Job {job} ends as failed.")),
-        "job_released": describe_as(N_("Job {job} leaves {courier} and returns to the queue.")),
+        "job_queued": describe_as(N_("Job {job} will go back in the queue at the same price.")),
+        "job_handed_over": describe_as(N_("{courier} will hand over job {job}.")),
+        "job_cancelled": describe_as(N_("Job {job} will be cancelled.")),
+        "job_failed": describe_as(N_("Job {job} will be marked as failed.")),
+        "job_released": describe_as(N_("Job {job} will be unassigned from {courier} and go back in the queue.")),
         "offer_made": _describe_offer,
         "offer_answered": _describe_offer_answer,
-        "reservation_ended": describe_as(N_("{courier} no longer has job {job} reserved.")),
+        "reservation_ended": describe_as(N_("Job {job} will no longer be reserved for {courier}.")),
         "reservation_offered": _describe_offer,
         "reservation_answered": _describe_reservation_answer,
-        "matching_retried": describe_as(N_("The next round considers all couriers for job {job}.")),
+        "matching_retried": describe_as(
+            N_("All couriers will be considered for job {job} in the next matching round.")
+        ),
         "stop_changed": _describe_stop_change,
-        "courier_online": describe_as(N_("{courier} gets the job back, and the step is recorded.")),
+        "courier_online": describe_as(N_("{courier} will get the job back, and the step will be recorded.")),
         "goods_kept": describe_keeping,
-        "courier_closing": describe_as(N_("The shift of {courier} ends after the last drop-off.")),
-        "courier_offline": describe_as(N_("The shift of {courier} ends.")),
+        "courier_closing": describe_as(N_("{courier}'s shift will end after the last drop-off.")),
+        "courier_offline": describe_as(N_("{courier}'s shift will end.")),
     },
     BODIES,
     "effects of interventions",

@@ -22,13 +22,15 @@ _PERIOD_UNITS = (
     (3_600, N_("Every hour"), N_("Every {count} hours")),
 )
 _SHIFT_MESSAGES = {
-    floors.ONLINE: N_("A shift pays at least {rates} online."),
-    floors.PLANNED: N_("A shift pays at least {rates} online until its planned end."),
+    floors.ONLINE: N_("Over each shift, you earn at least {rates} while online."),
+    floors.PLANNED: N_(
+        "Over each shift, you earn at least {rates} while online. Time after the scheduled end doesn't count."
+    ),
 }
 _PAY_PERIOD_MESSAGES = {
-    floors.ONLINE: N_("{period}, the time online pays at least {rates}."),
-    floors.ENGAGED: N_("{period}, the time from acceptance to completion pays at least {rates}."),
-    floors.TRIP: N_("{period}, the time from pickup to completion pays at least {rates}."),
+    floors.ONLINE: N_("{period}, you earn at least {rates} for your time online."),
+    floors.ENGAGED: N_("{period}, you earn at least {rates} for the time between accepting and finishing jobs."),
+    floors.TRIP: N_("{period}, you earn at least {rates} for the time between pickup and drop-off."),
 }
 
 
@@ -48,17 +50,15 @@ def describe_guarantees(policy: policy_pb.Policy, language: Language = ENGLISH, 
                 if not had_rates:
                     continue
                 # Report a zero rate if it replaces a non-zero one.
-                rates = language.gettext(
-                    "{amount} for each hour", amount=format_amount(0, policy.currency_code, language)
-                )
+                rates = language.gettext("{amount} an hour", amount=format_amount(0, policy.currency_code, language))
             had_rates = True
 
             rule = _describe_floor(floor, rates, policy.pay_period, language)
             doubtful_rates = floors.find_doubtful_rates([floor], day)
             if any(rate.is_expired for rate in doubtful_rates):
-                rule += " " + language.gettext("A rate here has expired, so the law may require more.")
+                rule += " " + language.gettext("One of these rates has expired, so the legal minimum may be higher.")
             if any(rate.is_unconfirmed for rate in doubtful_rates):
-                rule += " " + language.gettext("A rate here is unconfirmed.")
+                rule += " " + language.gettext("One of these rates is unconfirmed.")
 
             if day == today:
                 yield rule
@@ -110,17 +110,20 @@ def describe_wage(wage: int, currency: str, language: Language = ENGLISH) -> lis
     if not wage:
         return []
 
-    message = N_("You are paid by the hour: {amount} gross, also while you wait, but not during breaks.")
+    message = N_("You earn {amount} an hour before deductions. Waiting is paid, but breaks aren't.")
     return [language.gettext(message, amount=format_amount(wage, currency, language)), *describe_wage_rules(language)]
 
 
 def describe_wage_rules(language: Language) -> list[str]:
     """Describe the terms that apply to all hourly-paid couriers."""
     messages = (
-        N_("Jobs pay nothing more, except tips and expenses. Missing positions never hold your wages."),
         N_(
-            "After {hours} hours, the system ends your shift once you have been inactive for {inactive_hours} hours. "
-            "You can contest each row of your timesheet."
+            "You also get tips and expenses, but no extra pay per job. Your wages are never held because of "
+            "missing GPS data."
+        ),
+        N_(
+            "A shift longer than {hours} hours ends automatically if you're inactive for {inactive_hours} hours. "
+            "You can appeal any entry on your timesheet."
         ),
     )
     limits = {"hours": LONG_SHIFT_US // HOUR_US, "inactive_hours": QUIET_S // 3600}
@@ -136,9 +139,9 @@ def describe_earnings_comparison(policy: policy_pb.Policy, per_hour: int, langua
         return ""
 
     hourly = format_amount(per_hour, policy.currency_code, language)
-    text = language.gettext("The measures compare earnings with {amount} an hour.", amount=hourly)
+    text = language.gettext("Your stats compare your earnings with a benchmark of {amount} an hour.", amount=hourly)
     if policy.work.floor_per_hour:
-        text += " " + language.gettext("The comparison adds nothing to pay.")
+        text += " " + language.gettext("This benchmark doesn't affect your pay.")
     return text
 
 
@@ -151,7 +154,7 @@ def _format_rates(terms: floors.Terms, currency: str, language: Language) -> str
 
     parts = []
     if terms.per_hour:
-        parts.append(language.gettext("{amount} for each hour", amount=hourly))
+        parts.append(language.gettext("{amount} an hour", amount=hourly))
 
     other_rates = (
         (terms.per_mile_thousandths, N_("{amount} a mile")),
@@ -165,7 +168,7 @@ def _format_rates(terms: floors.Terms, currency: str, language: Language) -> str
     text = language.gettext(" plus ").join(parts)
     if text and terms.utilisation_basis_points != BASIS_POINTS:
         share = quantities.format_percent(terms.utilisation_basis_points / 100, language)
-        text = language.gettext("({rates}), divided by {share}", rates=text, share=share)
+        text = language.gettext("({rates}), divided by {share} to allow for time between jobs", rates=text, share=share)
 
     if not terms.minimum:
         return text
@@ -173,7 +176,7 @@ def _format_rates(terms: floors.Terms, currency: str, language: Language) -> str
     minimum = format_amount(terms.minimum, currency, language)
     if not text:
         return minimum
-    return language.gettext("{rates}, and at least {amount}", rates=text, amount=minimum)
+    return language.gettext("{rates}, with a minimum of {amount}", rates=text, amount=minimum)
 
 
 def _describe_floor(floor: policy_pb.PayFloor, rates: str, period: policy_pb.PayPeriod, language: Language) -> str:
@@ -185,7 +188,7 @@ def _describe_floor(floor: policy_pb.PayFloor, rates: str, period: policy_pb.Pay
         return language.gettext(_PAY_PERIOD_MESSAGES[floor.counts], period=period_text, rates=rates)
 
     if floor.counts == floors.ENGAGED:
-        rates = language.gettext("{rates}, counted from acceptance", rates=rates)
+        rates = language.gettext("{rates}, counted from when you accept it", rates=rates)
     if not floor.kind:
         return language.gettext("Each job pays at least {rates}.", rates=rates)
 

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field, replace
 
 import numpy as np
 
-from dispatcher.core.formatting import format_choice
 from dispatcher.core.times import timestamp_us
 from dispatcher.explain.sentences import compare_costs
 from dispatcher.languages import N_
@@ -33,10 +32,10 @@ MAX_LISTED_ROUNDS = 50
 
 STALE_POSITION = FILTERS[EligibilityFilter.POSITION].why_no_offer
 PLANNED_FOR_YOU = N_(
-    "The job was planned for you, but it was not yet time to leave. A plan can change until the offer."
+    "The job was planned for you, but it wasn't time to leave yet. Plans can change until an offer is sent."
 )
-PLANNED_FOR_ANOTHER = N_("You were compared, but the job was planned for another courier.")
-NOT_RECOMPUTABLE = "We can no longer work out the reason for this round, for example because the software has changed."
+PLANNED_FOR_ANOTHER = N_("You were considered, but the job was planned for another courier.")
+NOT_RECOMPUTABLE = "We can no longer work out the reason, possibly because the software has changed since then."
 
 
 @dataclass(slots=True, kw_only=True)
@@ -79,7 +78,7 @@ class Reruns:
             if result.round_sequence in self.offered.values():
                 result.sentence = "The job was offered to you."
                 if result.round_sequence in self.taken:
-                    result.sentence = "The job was offered to you, and another courier accepted it first."
+                    result.sentence = "The job was offered to you, but another courier accepted it first."
 
         return transparency_pb.ExplainNoOfferResponse(
             rounds=self.results[-MAX_LISTED_ROUNDS:], sentence=self._summarise(), rounds_in_all=len(self.results)
@@ -87,13 +86,13 @@ class Reruns:
 
     def _summarise(self) -> str:
         if not self.results:
-            return "No matching round included the job: no courier was free, or the job ended before the first round."
+            return "The job never reached matching. Either no courier was free, or it ended before matching began."
         if len(self.results) == 1:
             return self.results[0].sentence
 
         outcomes = Counter(self._describe_outcome(result) for result in self.results)
-        counts = ", ".join(f"{kind} in {count}" for kind, count in outcomes.items())
-        return f"The job waited in {len(self.results)} rounds: {counts}. Last round: {self.results[-1].sentence}"
+        counts = "; ".join(f"{kind} ({count}×)" for kind, count in outcomes.items())
+        return f"Matching ran {len(self.results)} times: {counts}. Most recently: {self.results[-1].sentence}"
 
     def _describe_outcome(self, result: transparency_pb.NoOffer) -> str:
         if result.round_sequence in self.offered.values():
@@ -105,9 +104,9 @@ class Reruns:
         if result.sentence == NOT_RECOMPUTABLE:
             return "we can no longer work out the reason"
         if result.gate:  # the eligibility filter that removed the courier
-            return f"you were excluded by the filter {format_choice(offer_pb.EligibilityFilter, result.gate)!r}"
+            return FILTERS[EligibilityFilter(result.gate)].why_no_offer
         return (
-            "you were compared" if result.terms or result.sentence == PLANNED_FOR_ANOTHER else "you were not available"
+            "you were considered" if result.terms or result.sentence == PLANNED_FOR_ANOTHER else "you weren't available"
         )
 
     def _is_waiting(self, market: Market) -> bool:
@@ -127,7 +126,7 @@ class Reruns:
             result.verified = digest == body.eligible_digest and has_same_choice
 
         if self.job_id in body.set_aside_job_ids:
-            result.sentence = "The job was left out of this round because of an error."
+            result.sentence = "The job was skipped because of an error."
             return result
 
         if matching_round is None or candidates is None or self.job_id not in matching_round.job_ids:
@@ -142,7 +141,7 @@ class Reruns:
             reason = _explain_unavailable(market, self.courier_id, body)
             if reason == STALE_POSITION:
                 result.gate = offer_pb.ELIGIBILITY_FILTER_POSITION
-            result.sentence = f"You were not available: {reason}."
+            result.sentence = f"You weren't available because {reason}."
             return result
 
         courier_number = matching_round.numbers.item(courier_index)
@@ -167,11 +166,15 @@ class Reruns:
             problem = matching_round.problem
             removed_by = _find_removing_filter(problem, candidates, job_index, courier_index, pair_problem)
             result.gate = filter_to_proto(removed_by)
-            result.sentence = f"You were not compared: {FILTERS[removed_by].why_no_offer}."
+            result.sentence = f"You weren't considered because {FILTERS[removed_by].why_no_offer}."
             if removed_by is EligibilityFilter.QUEUE and courier_number in body.off_rank_numbers:
-                result.sentence = "You kept your place in the queue, but missed this turn: you were away from the zone."
+                result.sentence = (
+                    "You kept your place in the queue, but missed this turn because you were outside the zone."
+                )
             elif removed_by is EligibilityFilter.QUEUE and courier_number in body.unlocated_numbers:
-                result.sentence = "You kept your place in the queue, but missed this turn: your GPS was too inaccurate."
+                result.sentence = (
+                    "You kept your place in the queue, but missed this turn because your GPS was too inaccurate."
+                )
             return result
 
         result.cost = int(candidates.cost[edge])
@@ -210,9 +213,9 @@ class Reruns:
         if removed.any():
             removed_by = next(number for number in FILTERS if removed[number])
             result.gate = filter_to_proto(removed_by)
-            result.sentence = f"You were not compared: {FILTERS[removed_by].why_no_offer}."
+            result.sentence = f"You weren't considered because {FILTERS[removed_by].why_no_offer}."
         else:
-            result.sentence = PLANNED_FOR_ANOTHER if planned_numbers else "The job did not fit into any courier's run."
+            result.sentence = PLANNED_FOR_ANOTHER if planned_numbers else "The job didn't fit into any courier's run."
 
 
 def _recompute(matching_round: Round, body: events_pb.RoundSettled) -> tuple[Candidates, int, bool]:
@@ -255,7 +258,7 @@ def _find_courier_index(market: Market, matching_round: Round, courier_id: str) 
 def _explain_unavailable(market: Market, courier_id: str, body: events_pb.RoundSettled) -> str:
     number = queries.numbers_by_id(market).get(courier_id)
     if number in body.set_aside_numbers:
-        return "you were left out of this round because of an error"
+        return "an error left you out of matching"
 
     courier = queries.couriers(market).get(courier_id)
     if courier is None or courier.state == courier_pb.COURIER_STATE_OFFLINE:
@@ -312,8 +315,8 @@ def _explain_not_chosen(
     chosen_number = body.assigned_numbers[job_index]
     if chosen_number == courier_number:
         if any(proposal.courier_number == courier_number for proposal in body.proposals):
-            return "The round proposed you for the job. An operator decides who gets it."
-        return "You were chosen, but the job or your availability changed before the round ended."
+            return "You were suggested for the job. An operator decides who gets it."
+        return "You were chosen, but the job or your availability changed before the offer was sent."
 
     other_job = next(
         (index for index, assigned in enumerate(body.assigned_numbers) if assigned == courier_number), None
@@ -324,16 +327,16 @@ def _explain_not_chosen(
         elif chosen_number:
             choice = "another courier"
         else:
-            choice = "to leave the job for a later round"
-        return f"The operator's own algorithm {body.matcher} chose {choice}."
+            choice = "to match the job later"
+        return f"The operator's custom algorithm ({body.matcher}) chose {choice}."
 
     if other_job is not None:
         other_job_id = matching_round.job_ids[other_job]
-        return f"You were chosen for job {other_job_id} instead, which was best for all jobs of the round."
+        return f"You were chosen for job {other_job_id} instead, which gave the best overall match."
     if not chosen_number:
-        return "You were compared, but the job was left for a later round."
+        return "You were considered, but the job was left to be matched later."
 
     costs = compare_costs(result.chosen_cost, result.cost)
     if result.chosen_cost < result.cost:
         return f"Another courier was a better match ({costs})."
-    return f"Another courier was chosen ({costs}), because this was best for all jobs of the round together."
+    return f"Another courier was chosen because that gave the best overall match for all waiting jobs ({costs})."

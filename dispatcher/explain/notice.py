@@ -32,7 +32,7 @@ from dispatcher.pricing.terms import ESTIMATE_HOLDS_US, estimates_meals, get_pol
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import types_pb2 as types_pb
-from matching.terms import COST_TERMS
+from matching.terms import COST_TERMS, Weights
 from ratings.book import compute_margin
 
 
@@ -60,7 +60,7 @@ def describe_prices(policy: policy_pb.Policy, language: Language, today: str) ->
         cost = language.gettext("Before any extras, each {kind} costs {rates}.", kind=kind, rates=rates)
         fares.append([*times, cost])
 
-    surge = language.gettext("There is no surge.")
+    surge = language.gettext("Surge pricing is off.")
     if policy.HasField("surge"):
         surge = language.gettext(
             "The surge multiplier stays between {low} and {high}. Couriers get {share} of the surge.",
@@ -101,22 +101,24 @@ def _list_all_sentences(policy: policy_pb.Policy, language: Language, is_mixed: 
 def _build_topics(policy: policy_pb.Policy, language: Language, is_mixed: bool, today: str = "") -> list[list[str]]:
     """Return the short notice's sentences, grouped by topic."""
     automated_decisions = N_(
-        "The system decides by itself who gets an offer, what a job pays, who is at fault for a cancellation, and "
-        "which ratings count."
+        "The system automatically decides who gets an offer, what a job pays, who is at fault for a "
+        "cancellation, and which ratings count."
     )
-    human_decisions = N_("Only a named human can restrict or end your account, and gives the reason.")
+    human_decisions = N_(
+        "Only a person can restrict or close your account, and they must give their name and a reason."
+    )
     held_payments = N_(
-        "If your positions do not support a payment, for example for waiting, expenses or a guarantee, the system "
-        "holds it until a human decides."
+        "A payment, such as waiting pay, expenses or a guarantee, is held for a person to review if your GPS "
+        "data doesn't confirm it."
     )
     hidden_ratings = N_(
-        "A rating stays hidden and does not count until both sides have rated, or until {time} after the job. "
-        "Safety reports do not wait."
+        "Ratings stay hidden and don't count until you've both rated each other, or until {time} after the "
+        "job. This delay doesn't apply to safety reports."
     )
 
     standing_rules = describe_standing_rules(policy, language)
     if not standing_rules:
-        standing_rules = [language.gettext("No rule changes the standing of accounts.")]
+        standing_rules = [language.gettext("Your account status never changes automatically.")]
 
     return [
         list(_describe_monitoring(policy.privacy, language)),
@@ -141,19 +143,21 @@ def _build_pay_topics(policy: policy_pb.Policy, language: Language, is_mixed: bo
     tariff_topic = [sentence for tariff in policy.pays for sentence in _describe_tariff(tariff, policy, language)]
     guarantee_topic = list(describe_guarantees(policy, language, today))
     if not guarantee_topic:
-        guarantee_topic = [language.gettext("No pay is guaranteed beyond that of each job.")]
+        guarantee_topic = [language.gettext("You're paid per job, with no guaranteed minimum earnings.")]
 
     if not is_mixed:
         return [wage_topic] if wage_topic else [tariff_topic, guarantee_topic]
 
     if not wage_topic:
         wage_topic = describe_wage_rules(language)
-    introduction = N_("Some couriers are paid by the hour, and others by the job. Your own page shows your terms.")
+    introduction = N_(
+        "Some couriers are paid by the hour and others per job. You can see which applies to you in the app."
+    )
     return [
         [language.gettext(introduction)],
         [language.gettext("If you are paid by the hour:"), *wage_topic],
-        [language.gettext("If you are paid by the job:"), *tariff_topic],
-        [language.gettext("If you are paid by the job:"), *guarantee_topic],
+        [language.gettext("If you are paid per job:"), *tariff_topic],
+        [language.gettext("If you are paid per job:"), *guarantee_topic],
     ]
 
 
@@ -162,20 +166,20 @@ def _build_pay_topics(policy: policy_pb.Policy, language: Language, is_mixed: bo
 
 def _describe_monitoring(privacy: policy_pb.PrivacyPolicy, language: Language) -> Iterator[str]:
     yield language.gettext(
-        "The system follows your position while you are online. It records your shifts, positions, answers to offers, "
-        "jobs, pay and ratings."
+        "The system tracks your location while you're online. It records your shifts, locations, responses to "
+        "offers, jobs, pay and ratings."
     )
 
     if privacy.HasField("coarsen_after"):
         yield language.gettext(
-            "Positions are rounded after {time}.", time=_format_duration(privacy.coarsen_after, language)
+            "Location data is made less precise after {time}.", time=_format_duration(privacy.coarsen_after, language)
         )
     if privacy.HasField("expire_after"):
         yield language.gettext(
-            "Positions are removed after {time}.", time=_format_duration(privacy.expire_after, language)
+            "Location data is deleted after {time}.", time=_format_duration(privacy.expire_after, language)
         )
     else:
-        yield language.gettext("Positions are kept without a time limit.")
+        yield language.gettext("Location data is kept indefinitely.")
 
 
 # --- Offers
@@ -186,46 +190,50 @@ def _describe_matching(policy: policy_pb.Policy, language: Language, today: str)
     weights = get_policy_weights(policy, today)
 
     if matching.matcher:
-        message = N_("The operator's own algorithm {matcher} chooses among the couriers who can take a job.")
+        message = N_("The operator's own algorithm ({matcher}) decides which eligible courier is offered each job.")
         yield language.gettext(message, matcher=matching.matcher)
         return
 
     if matching.solver == policy_pb.SOLVER_GREEDY_NEAREST:
-        yield language.gettext("The oldest job goes first, to the nearest free courier who can take it.")
+        yield language.gettext("Jobs are offered oldest first, each to the nearest free courier who can take it.")
         return
 
     if matching.solver == policy_pb.SOLVER_ROUTE_SEARCH:
-        yield language.gettext("The system plans whole routes for all waiting jobs, and makes offers from them.")
+        yield language.gettext(
+            "The system plans routes that cover all waiting jobs, and bases its offers on those routes."
+        )
     else:
-        yield language.gettext("The system matches all waiting jobs together with the couriers who can take them.")
-    yield language.gettext("It gives each choice a cost in seconds, and looks for the lowest total.")
+        yield language.gettext(
+            "The system looks at all waiting jobs at once and matches them to couriers who can take them."
+        )
+    yield language.gettext(
+        "It gives each possible match a time cost, in seconds, and looks for the combination with the lowest total."
+    )
 
     if weights.late:
         if matching.solver == policy_pb.SOLVER_ROUTE_SEARCH:
-            message = N_("Each stop after its promised time adds {seconds} s.")
+            message = N_("Each stop that would be late adds {seconds} seconds to the cost.")
         else:
             message = N_(
-                "In rounds with couriers who already have jobs, each stop after its promised time adds {seconds} s."
+                "When couriers who already have jobs are being considered, each stop that would be late adds "
+                "{seconds} seconds to the cost."
             )
         yield language.gettext(message, seconds=quantities.format_number(weights.late, language))
 
-    terms = [
-        f"{language.gettext(COST_TERMS[term].words)} × {quantities.format_number(weight, language)}"
-        for term, weight in weights.per_second().items()
-    ]
-    if terms:
-        yield language.gettext("These times count, each with its weight: {terms}.", terms=", ".join(terms))
+    yield from (describe_cost_term(name, weights, language) for name in COST_TERMS if weights.get_signed(name))
 
-    if weights.income_gap:
-        message = N_("If you have earned less per hour than the average, your cost is up to {seconds} s lower.")
-        yield language.gettext(message, seconds=quantities.format_number(weights.income_gap, language))
+
+def describe_cost_term(name: str, weights: Weights, language: Language) -> str:
+    """Describe what a cost term does, and how much it counts."""
+    seconds = getattr(weights, name) * (1 if name == "income_gap" else 60)
+    return language.gettext(COST_TERMS[name].rule, seconds=quantities.format_number(seconds, language))
 
 
 def _describe_pickup_limits(matching: policy_pb.MatchingPolicy, language: Language) -> Iterator[str]:
     if has_pickup_limits(matching):
         message = N_(
-            "When at least {count} couriers are working, we skip you for a distant pickup if the last 15 minutes "
-            "suggest that waiting for a closer ride would be quicker."
+            "When at least {count} couriers are working, you won't be offered a distant pickup if, based on the "
+            "last 15 minutes, waiting for a closer ride would be quicker."
         )
         yield language.gettext(message, count=matching.adaptive_reach.min_couriers)
 
@@ -237,26 +245,44 @@ def describe_cost_rules(policy: policy_pb.Policy, language: Language = ENGLISH, 
 
     weights = get_policy_weights(policy, today)
     sentences = [
-        language.gettext("About “{term}”: {note}", term=language.gettext(term.words), note=language.gettext(term.note))
-        for name, term in COST_TERMS.items()
-        if term.note and weights.get_signed(name)
+        language.gettext(term.note) for name, term in COST_TERMS.items() if term.note and weights.get_signed(name)
     ]
 
     costs = (
         (
-            weights.deadhead - policy.matching.weights.deadhead,
-            N_("The weight of extra driving includes {number} because no pay floor covers that time."),
+            60 * (weights.deadhead - policy.matching.weights.deadhead),
+            N_(
+                "Because no pay guarantee covers extra driving, {number} seconds of its cost per minute are there to "
+                "protect you from unpaid time."
+            ),
         ),
         (
-            weights.slower,
-            N_("Each second that you need longer for the trip than the fastest courier adds {number} s as a detour."),
+            60 * weights.slower,
+            N_(
+                "If the trip would take you longer than the fastest courier, each extra minute counts as a detour and "
+                "adds {number} seconds to the cost."
+            ),
         ),
         (
-            weights.overdue_growth,
-            N_("The weight of a late arrival rises by {number} for every 10 minutes of lateness, for up to 2 hours."),
+            60 * weights.overdue_growth,
+            N_(
+                "Long delays count for more. The cost of each late minute goes up by {number} seconds for every 10 "
+                "minutes of delay, up to 2 hours."
+            ),
         ),
-        (weights.unmatched, N_("Leaving a job without a courier in a round normally costs {number} s.")),
-        (weights.job_age, N_("Each second that a job has waited adds {number} s to the cost of leaving it.")),
+        (
+            weights.unmatched,
+            N_(
+                "The system avoids leaving a job unassigned. Doing so normally adds {number} seconds to the total cost."
+            ),
+        ),
+        (
+            60 * weights.job_age,
+            N_(
+                "Older jobs get priority. Each minute a job has been waiting adds {number} seconds to the cost of "
+                "leaving it unassigned."
+            ),
+        ),
     )
     for cost, message in costs:
         if cost:
@@ -267,18 +293,18 @@ def describe_cost_rules(policy: policy_pb.Policy, language: Language = ENGLISH, 
 
 def _describe_declining(policy: policy_pb.Policy, language: Language) -> Iterator[str]:
     yield language.gettext(
-        "You have {time} to answer an offer.", time=_format_duration(policy.offers.time_to_answer, language)
+        "You have {time} to respond to an offer.", time=_format_duration(policy.offers.time_to_answer, language)
     )
 
     if any(rule.cause == policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE for rule in policy.standing.rules):
-        yield language.gettext("Declining offers can affect your standing.")
+        yield language.gettext("Declining offers can affect your account status.")
     else:
-        yield language.gettext("Declining an offer does not affect your standing.")
+        yield language.gettext("Declining an offer doesn't affect your account status.")
 
     if policy.queues.declines:
         yield language.ngettext(
-            "After declining {count} offer of a queue zone's jobs, you move to the end.",
-            "After declining {count} offers of a queue zone's jobs, you move to the end.",
+            "If you decline {count} offer from a queue zone, you go to the back of the queue.",
+            "If you decline {count} offers from a queue zone, you go to the back of the queue.",
             policy.queues.declines,
         )
 
@@ -291,28 +317,29 @@ def describe_offer_rules(policy: policy_pb.Policy, language: Language = ENGLISH)
 
     if offers.wave_size > 1:
         message = N_(
-            "Up to {count} couriers get an offer of the same job at the same time. The first to accept gets the job. "
-            "For the others this has no consequences."
+            "A job may be offered to up to {count} couriers at once. The first to accept gets it, and the others "
+            "aren't penalised."
         )
         sentences.append(language.gettext(message, count=offers.wave_size))
 
-    message = N_(
-        "A job that you decline, do not answer or give up is offered to you again after {first} at the earliest."
-    )
+    message = N_("If you decline, miss or give up a job, it won't be offered to you again for at least {first}.")
     first_wait = language.gettext(message, first=_format_duration(offers.reoffer_after, language))
 
     min_wait = max(offers.backoff.least, offers.reoffer_after, key=duration_us)
     max_wait = max(offers.backoff.most, offers.reoffer_after, key=duration_us)
     later_waits = language.gettext(
-        "Each time the wait becomes {growth} times as long, at least {least} and at most {most}.",
+        "Each time this happens again, the wait is {growth} times as long (between {least} and {most}).",
         growth=quantities.format_number(offers.backoff.growth, language),
         least=_format_duration(min_wait, language),
         most=_format_duration(max_wait, language),
     )
-    sentences.append(" ".join([first_wait, later_waits, language.gettext("Until then you get offers of other jobs.")]))
+    sentences.append(
+        " ".join([first_wait, later_waits, language.gettext("You can still be offered other jobs in the meantime.")])
+    )
 
     queue_rule = N_(
-        "In a queue zone, the first courier in line who can take a job gets the offer. The others keep their place."
+        "In a queue zone, each job is offered to the first courier in the queue who can take it. Everyone "
+        "else keeps their place."
     )
     sentences.append(language.gettext(queue_rule))
     if not queues.declines:
@@ -320,15 +347,15 @@ def describe_offer_rules(policy: policy_pb.Policy, language: Language = ENGLISH)
 
     if queues.no_shows:
         no_show_rule = language.ngettext(
-            "After {count} offer without an answer, you move to the end.",
-            "After {count} offers in a row without an answer, you move to the end.",
+            "If you miss {count} offer, you go to the back of the queue.",
+            "If you miss {count} offers in a row, you go to the back of the queue.",
             queues.no_shows,
         )
         sentences.append(no_show_rule)
 
     return_rule = N_(
-        "If you lose a job before its pickup without your fault, you get your place back. To return to the zone, you "
-        "have as long as you were away, plus {margin}."
+        "If you lose a job before pickup through no fault of your own, you get your place back. You have as "
+        "long as you were away, plus {margin}, to return to the zone."
     )
     sentences.append(language.gettext(return_rule, margin=language.duration(QUEUE_RETURN_US / SECOND)))
     return sentences
@@ -344,7 +371,7 @@ def _describe_tariff(tariff: policy_pb.Tariff, policy: policy_pb.Policy, languag
     if tariff.name or is_timed(tariff):
         yield _describe_times(tariff, kind, language)
     elif any(other.kind == tariff.kind and is_timed(other) for other in policy.pays):
-        yield language.gettext("For every other {kind}:", kind=kind)
+        yield language.gettext("For any other {kind}:", kind=kind)
 
     rates = _describe_rates(tariff, currency, language)
     if policy.HasField("surge"):
@@ -357,25 +384,26 @@ def _describe_tariff(tariff: policy_pb.Tariff, policy: policy_pb.Policy, languag
     ]
     if extras:
         yield language.gettext(
-            "These amounts are added to the base, with at most one for zones and one for the distance: {amounts}.",
+            "These extras are added to the base rate (at most one zone extra and one distance extra per job): "
+            "{amounts}.",
             amounts="; ".join(extras),
         )
 
     if flat_prices := _list_zone_prices(tariff, language, flat=True):
         yield language.gettext(
-            "Flat prices replace the base, the distance, the time and the minimum: {amounts}.",
+            "These flat rates apply instead of the base, distance, time and minimum rates: {amounts}.",
             amounts="; ".join(f"{format_amount(amount, currency, language)} ({case})" for amount, case in flat_prices),
         )
 
     if tariff.waiting_per_minute:
         rate_text = format_amount(tariff.waiting_per_minute, currency, language)
-        message = N_("During a {kind}, waiting pays {amount} a minute {start}.")
+        message = N_("On a {kind}, you earn {amount} a minute for waiting, starting {start}.")
         yield language.gettext(message, kind=kind, amount=rate_text, start=_describe_waiting_start(tariff, language))
 
         if duration_us(tariff.waiting_free) and estimates_meals(policy, tariff.kind):
             yield language.gettext(
-                "But if the system has estimated when a meal is ready, waiting at its pickup pays {start}, unless you "
-                "arrive after the reported ready time or {time} or more after the estimate.",
+                "If a meal has an estimated ready time, paid waiting at the pickup starts {start}. The usual rule "
+                "applies if you arrive after the meal is reported ready, or at least {time} after the estimated time.",
                 start=_describe_waiting_start(remove_free_waiting(tariff), language),
                 time=language.duration(ESTIMATE_HOLDS_US / SECOND),
             )
@@ -392,7 +420,7 @@ def _describe_rates(tariff: policy_pb.Tariff, currency: str, language: Language)
     if not rates:
         rates = minimum
     elif tariff.minimum:
-        rates = language.gettext("{rates}, and at least {amount}", rates=rates, amount=minimum)
+        rates = language.gettext("{rates}, with a minimum of {amount}", rates=rates, amount=minimum)
     return rates
 
 
@@ -402,8 +430,8 @@ def _describe_times(tariff: policy_pb.Tariff, kind: str, language: Language) -> 
     days += [language.date(date.fromisoformat(day)) for day in tariff.holidays]
     start, end = get_hours(tariff)
     return language.gettext(
-        "For each {kind} whose pickup is due from {start} to {end} ({days}), the tariff “{name}” applies, unless one "
-        "above does:",
+        "The “{name}” tariff applies to any {kind} with a pickup between {start} and {end} ({days}), unless a "
+        "tariff above already applies:",
         kind=kind,
         start=start,
         end=end,
@@ -413,7 +441,7 @@ def _describe_times(tariff: policy_pb.Tariff, kind: str, language: Language) -> 
 
 
 def _describe_waiting_start(tariff: policy_pb.Tariff, language: Language) -> str:
-    message = N_("after {time}") if duration_us(tariff.waiting_free) else N_("from your arrival")
+    message = N_("after {time}") if duration_us(tariff.waiting_free) else N_("when you arrive")
     return language.gettext(message, time=_format_duration(tariff.waiting_free, language))
 
 
@@ -421,7 +449,7 @@ def describe_pay_rules(policy: policy_pb.Policy, language: Language = ENGLISH, *
     """Describe the pay rules that the short notice omits: expenses, surge and what counts as waiting."""
     sentences = [
         language.gettext(
-            "Expenses of the kind “{kind}” are refunded up to {amount} for each job.",
+            "You can claim up to {amount} per job in {kind} expenses.",
             kind=language.gettext(format_choice(job_pb.ExpenseKind, row.kind)),
             amount=format_amount(row.most_minor_units, policy.currency_code, language),
         )
@@ -433,12 +461,14 @@ def describe_pay_rules(policy: policy_pb.Policy, language: Language = ENGLISH, *
 
     if policy.HasField("surge"):
         share = quantities.format_percent(policy.surge.pass_through_basis_points / 100, language)
-        sentences.append(language.gettext("Pay by the job includes {share} of the surge in the fare.", share=share))
+        sentences.append(
+            language.gettext("If you are paid per job, you get {share} of any surge added to the fare.", share=share)
+        )
 
     if any(tariff.waiting_per_minute for tariff in policy.pays):
         message = N_(
-            "Time at a stop is not waiting if the job's pay per minute covers it. A wait for several pickups is paid "
-            "once, unless their clients pay for it."
+            "Time at a stop doesn't count as waiting if the job's per-minute pay already covers it. If you wait "
+            "for several pickups at once, you're paid for that time only once, unless the clients pay for it."
         )
         sentences.append(language.gettext(message))
 
@@ -468,13 +498,13 @@ _CONDITIONS = require_exhaustive(
     {
         policy_pb.STANDING_CAUSE_SCORE_BELOW: N_("your score is clearly below {limit} after {count} or more ratings"),
         policy_pb.STANDING_CAUSE_RELEASED_SHARE_ABOVE: N_(
-            "you give up more than {share} of {count} or more accepted jobs before the pickup"
+            "you've accepted {count} or more jobs and given up more than {share} of them before pickup"
         ),
         policy_pb.STANDING_CAUSE_SAFETY_REPORTS: N_(
-            "the weighted number of safety reports about you reaches {reports}"
+            "safety reports about you add up to {reports} (some reports count for less than others)"
         ),
         policy_pb.STANDING_CAUSE_DECLINED_SHARE_ABOVE: N_(
-            "you decline more than {share} of {count} or more answered offers"
+            "you've responded to {count} or more offers and declined more than {share} of them"
         ),
     },
     get_enum_numbers(policy_pb.StandingCause),
@@ -489,8 +519,8 @@ def describe_standing_rules(policy: policy_pb.Policy, language: Language = ENGLI
         return sentences
 
     message = N_(
-        "A score is clearly below a limit if it stays below with a margin added for chance: {few} stars after 20 "
-        "recent ratings, and {many} after 100."
+        "To allow for bad luck, your score only counts as “clearly below” a limit if it misses it by more "
+        "than a margin. The margin is {few} stars after 20 recent ratings, and {many} after 100."
     )
     few = quantities.format_number(compute_margin(policy.ratings.prior_weight + 20), language, ".2f")
     many = quantities.format_number(compute_margin(policy.ratings.prior_weight + 100), language, ".2f")
@@ -508,8 +538,8 @@ def _describe_standing_rule(rule: policy_pb.StandingRule, language: Language) ->
     )
 
     if rule.level == policy_pb.STANDING_LEVEL_WATCH:
-        return language.gettext("If {condition}, your account is put on watch.", condition=condition)
-    return language.gettext("If {condition}, a human reviews your account.", condition=condition)
+        return language.gettext("If {condition}, your account will be put on watch.", condition=condition)
+    return language.gettext("If {condition}, a person will review your account.", condition=condition)
 
 
 # --- Remedies
@@ -517,18 +547,18 @@ def _describe_standing_rule(rule: policy_pb.StandingRule, language: Language) ->
 
 def _describe_contesting(policy: policy_pb.Policy, language: Language) -> Iterator[str]:
     yield language.gettext(
-        "You can contest a decision within {time}: open it in your list of decisions, and say what is wrong.",
+        "You have {time} to appeal a decision. Open it from your list of decisions and explain what's wrong.",
         time=_format_duration(policy.standing.contest_within, language),
     )
     yield language.gettext(
-        "A human answers within {time}.", time=_format_duration(policy.reviews.answer_within, language)
+        "A person will reply within {time}.", time=_format_duration(policy.reviews.answer_within, language)
     )
 
 
 def _describe_notice_period(period: Duration, language: Language) -> str:
     if not duration_us(period):
         return language.gettext("The operator can change these rules without notice.")
-    message = N_("The operator announces a change of these rules at least {time} before it applies.")
+    message = N_("The operator will announce any change to these rules at least {time} in advance.")
     return language.gettext(message, time=_format_duration(period, language))
 
 
@@ -537,9 +567,9 @@ def _describe_contacts(notice: policy_pb.NoticePolicy, language: Language) -> It
         yield language.gettext("The operator is {name}.", name=name)
 
     if contact := notice.contact.strip(" ."):
-        yield language.gettext("Your contact person for explanations of decisions: {contact}.", contact=contact)
+        yield language.gettext("If you have questions about a decision, contact {contact}.", contact=contact)
     else:
-        yield language.gettext("The operator has named no contact person for explanations of decisions.")
+        yield language.gettext("The operator hasn't named a contact for questions about decisions.")
 
 
 def _format_duration(duration: Duration, language: Language) -> str:

@@ -14,6 +14,6 @@ def describe_misfits(violations: Iterable[PlanViolation], narrator: Narrator) ->
     sentences: dict[str, str] = {}
     for violation in violations:
         why = format_reason(violation.why, narrator.language)
-        sentence = narrator.gettext("Job {job} does not fit into the run: {why}.", job=violation.job_id, why=why)
+        sentence = narrator.gettext("Job {job} doesn't fit the schedule: {why}.", job=violation.job_id, why=why)
         sentences.setdefault(violation.job_id, sentence)
     return list(sentences.values())

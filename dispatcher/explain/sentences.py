@@ -31,24 +31,26 @@ from gig.v1.months_pb2 import Shift
 # The consequences of an automatic change in standing.
 _CONSEQUENCES = {
     policy_pb.STANDING_LEVEL_WATCH: N_("Nothing else changes for you."),
-    policy_pb.STANDING_LEVEL_UNDER_REVIEW: N_("A human reviews it, and nothing else changes until they decide."),
+    policy_pb.STANDING_LEVEL_UNDER_REVIEW: N_(
+        "A person will review your account. Nothing else changes until they decide."
+    ),
 }
 
-OFFER_BY_OPERATOR = N_("An operator chose you for this job. Their decision {decision_id} gives the reason.")
+OFFER_BY_OPERATOR = N_("An operator chose you for this job. You can see why in their decision {decision_id}.")
 
-BY_THE_HOUR = N_("You are paid by the hour, so this job has no pay of its own.")
-RESERVED = N_("You had reserved this job and confirmed it.")
-RESUMED = N_("You had accepted this job before your phone fell silent, and have reported work on it.")
-NO_CONSEQUENCE = N_("This has no other consequence for you.")
+BY_THE_HOUR = N_("You're paid by the hour, so there's no separate pay for this job.")
+RESERVED = N_("You reserved and confirmed this job.")
+RESUMED = N_("You accepted this job before your phone lost its connection, and you've since reported working on it.")
+NO_CONSEQUENCE = N_("This doesn't affect you in any other way.")
 
 # Reasons why the market released a reserved job to other couriers.
 RESERVATION_ENDS = require_exhaustive(
     {
-        events_pb.RESERVATION_END_NOT_CONFIRMED: N_("you did not confirm it in time"),
-        events_pb.RESERVATION_END_OFFLINE: N_("you went offline after you had confirmed it"),
-        events_pb.RESERVATION_END_TOO_FAR: N_("you would have been late at the pickup"),
-        events_pb.RESERVATION_END_UNABLE: N_("your present shift, vehicle or skills do not fit it"),
-        events_pb.RESERVATION_END_MAY_NOT_WORK: N_("your account is restricted, or you are not admitted"),
+        events_pb.RESERVATION_END_NOT_CONFIRMED: N_("you didn't confirm it in time"),
+        events_pb.RESERVATION_END_OFFLINE: N_("you went offline after confirming it"),
+        events_pb.RESERVATION_END_TOO_FAR: N_("you would have been late for the pickup"),
+        events_pb.RESERVATION_END_UNABLE: N_("it doesn't match your current shift, vehicle or skills"),
+        events_pb.RESERVATION_END_MAY_NOT_WORK: N_("your account is restricted or not approved"),
     },
     get_enum_numbers(events_pb.ReservationEnd),
     "reasons for which the market ends reservations",
@@ -64,57 +66,61 @@ RESERVATION_ENDS = require_exhaustive(
 INTERVENTIONS = require_exhaustive(
     {
         transparency_pb.INTERVENTION_KIND_CANCEL_JOB: N_("An operator cancelled job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: N_("An operator sent you a notice: “{notice}”."),
-        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: N_("An operator chose the courier of job {jobs}."),
+        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: N_("An operator sent you a message: “{notice}”."),
+        transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: N_("An operator chose the courier for job {jobs}."),
         transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("An operator returned job {jobs} to the queue."),
         transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: N_("An operator gave job {jobs} to another courier."),
         transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: N_(
-            "An operator asked to consider all couriers again for job {jobs}."
+            "An operator restarted the search for a courier for job {jobs}."
         ),
-        transparency_pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} of job {jobs}."),
+        transparency_pb.INTERVENTION_KIND_CHANGE_STOP: N_("An operator corrected {stop} for job {jobs}."),
         transparency_pb.INTERVENTION_KIND_EDIT_JOB: N_("An operator edited job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator completed job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a late report about job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator refused a late report about job {jobs}."),
-        transparency_pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded a step of job {jobs} at {stop}."),
-        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: N_("An operator queued job {jobs} again after it had expired."),
+        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: N_("An operator marked job {jobs} as completed."),
+        transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("An operator accepted a delayed report for job {jobs}."),
+        transparency_pb.INTERVENTION_KIND_REFUSE_REPORT: N_("An operator rejected a delayed report for job {jobs}."),
+        transparency_pb.INTERVENTION_KIND_RECORD_STEP: N_("An operator recorded progress on job {jobs} at {stop}."),
+        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: N_(
+            "An operator put job {jobs} back in the queue after it expired."
+        ),
         transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: N_(
-            "An operator gave job {jobs} to another courier after the pickup."
+            "An operator gave job {jobs} to another courier after pickup."
         ),
         transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("An operator gave your route to another courier."),
-        transparency_pb.INTERVENTION_KIND_MARK_RESOLVED: N_("An operator marked a problem of job {jobs} as resolved."),
+        transparency_pb.INTERVENTION_KIND_MARK_RESOLVED: N_(
+            "An operator marked a problem with job {jobs} as resolved."
+        ),
         transparency_pb.INTERVENTION_KIND_END_SHIFT: N_("An operator ended your shift."),
         transparency_pb.INTERVENTION_KIND_ADJUST_PAY: N_("An operator adjusted your pay."),
         transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("An operator corrected your timesheet."),
         transparency_pb.INTERVENTION_KIND_REFUND: N_("An operator refunded job {jobs}."),
         transparency_pb.INTERVENTION_KIND_CORRECT_CASH: N_(
-            "An operator corrected the cash of job {jobs} from {earlier_cash} to {cash}."
+            "An operator corrected the cash collected for job {jobs} from {earlier_cash} to {cash}."
         ),
         transparency_pb.INTERVENTION_KIND_CORRECT_FARE: N_(
-            "An operator corrected the fare of job {jobs} from {earlier_fare} to {fare}."
+            "An operator corrected the fare for job {jobs} from {earlier_fare} to {fare}."
         ),
         transparency_pb.INTERVENTION_KIND_ADD_CHARGE: N_("An operator added a charge to job {jobs}."),
         transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_(
-            "An operator found that job {jobs} was not delivered, and reversed its money. A new job delivers the goods."
+            "Job {jobs} wasn't delivered, so an operator reversed its fare and pay and placed a new job."
         ),
         transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_(
-            "An operator settled {amount} of your account: {reference}."
+            "An operator recorded a payment of {amount} on your account (reference: {reference})."
         ),
-        transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your account."),
-        transparency_pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("An operator netted {amount} between your accounts."),
-        transparency_pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("An operator reversed an entry of {amount}."),
-        transparency_pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator admitted you as a courier."),
+        transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("An operator wrote off {amount} of your balance."),
+        transparency_pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("An operator offset {amount} between your accounts."),
+        transparency_pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("An operator reversed a transaction of {amount}."),
+        transparency_pb.INTERVENTION_KIND_ADMIT_COURIER: N_("An operator approved you as a courier."),
         transparency_pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_(
-            "An operator asked a reviewer whether you may continue to work."
+            "An operator asked a reviewer to decide whether you can keep working."
         ),
-        transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("An operator changed your limits as a client."),
-        transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("An operator changed your tariff for new jobs."),
-        transparency_pb.INTERVENTION_KIND_PIN_SERIES: N_("An operator chose you for the jobs of a recurring order."),
-        transparency_pb.INTERVENTION_KIND_UNPIN_SERIES: N_("An operator released you from a recurring order."),
-        transparency_pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in the zone {zone}."),
-        transparency_pb.INTERVENTION_KIND_RESUME_INTAKE: N_(
-            "An operator allowed new pickups in the zone {zone} again."
+        transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_(
+            "An operator changed the limits on your client account."
         ),
+        transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("An operator changed your rates for new jobs."),
+        transparency_pb.INTERVENTION_KIND_PIN_SERIES: N_("An operator assigned you to a recurring order."),
+        transparency_pb.INTERVENTION_KIND_UNPIN_SERIES: N_("An operator took you off a recurring order."),
+        transparency_pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("An operator paused new pickups in {zone}."),
+        transparency_pb.INTERVENTION_KIND_RESUME_INTAKE: N_("An operator resumed new pickups in {zone}."),
     },
     get_enum_numbers(transparency_pb.InterventionKind),
     "sentences about interventions of operators",
@@ -122,13 +128,11 @@ INTERVENTIONS = require_exhaustive(
 
 # Recorded steps that change what the courier does next, keyed by (step, whether there is a new address).
 _FOLLOW_UP_STEPS = {
-    (courier_pb.PROGRESS_STEP_TRY_AGAIN, False): N_("An operator chose a second attempt for job {jobs}."),
-    (courier_pb.PROGRESS_STEP_TRY_AGAIN, True): N_("An operator chose to deliver job {jobs} to another address."),
-    (courier_pb.PROGRESS_STEP_RETURN, False): N_("An operator chose to return the goods of job {jobs}."),
-    (courier_pb.PROGRESS_STEP_RETURN, True): N_(
-        "An operator chose to return the goods of job {jobs} to another address."
-    ),
-    (courier_pb.PROGRESS_STEP_FAILED, False): N_("An operator ended job {jobs} without a return."),
+    (courier_pb.PROGRESS_STEP_TRY_AGAIN, False): N_("An operator arranged a second delivery attempt for job {jobs}."),
+    (courier_pb.PROGRESS_STEP_TRY_AGAIN, True): N_("An operator redirected job {jobs} to a different address."),
+    (courier_pb.PROGRESS_STEP_RETURN, False): N_("An operator arranged a return for job {jobs}."),
+    (courier_pb.PROGRESS_STEP_RETURN, True): N_("An operator arranged a return to a different address for job {jobs}."),
+    (courier_pb.PROGRESS_STEP_FAILED, False): N_("An operator ended job {jobs} without having the goods returned."),
 }
 
 _STOP_NAMES = {
@@ -173,7 +177,7 @@ def _describe_next_reservation(offer: offer_pb.Offer, language: Language) -> str
     if not offer.HasField("reserved_pickup_time"):
         return ""
     time = quantities.format_market_time(timestamp_us(offer.reserved_pickup_time), language)
-    return language.gettext("You reach the job that you have reserved for {time} in time.", time=time)
+    return language.gettext("You'll still be on time for your reserved job at {time}.", time=time)
 
 
 def _explain_choice(offer: offer_pb.Offer, language: Language) -> str:
@@ -182,21 +186,23 @@ def _explain_choice(offer: offer_pb.Offer, language: Language) -> str:
 
     if offer.wave_size:
         message = N_(
-            "You were {away} from the pickup. {wave} couriers got this offer at the same time, and the first to accept "
+            "You were {away} from the pickup. This offer went to {wave} couriers at once, and the first to accept "
             "gets the job."
         )
     elif reason.couriers_considered <= 1:
         message = N_("You were the only available courier, {away} from the pickup.")
     elif was_only_candidate(reason):
         message = N_(
-            "You were the only one of {considered} available couriers who could take this job, {away} from the pickup."
+            "Of {considered} available couriers, only you could take this job. You were {away} from the pickup."
         )
     elif reason.matcher:
-        message = N_("The operator's own algorithm {matcher} chose you, {away} from the pickup.")
+        message = N_("The operator's custom algorithm ({matcher}) chose you. You were {away} from the pickup.")
     elif not better_matches:
         message = N_("You were the best match for this job, {away} from the pickup.")
     else:
-        message = N_("You were {away} from the pickup. Choosing you worked best for all the waiting jobs together.")
+        message = N_(
+            "You were {away} from the pickup. Offering you this job gave the best overall match for all waiting jobs."
+        )
 
     return language.gettext(
         message,
@@ -221,7 +227,7 @@ def explain_reservation_end(body: events_pb.ReservationEnded, language: Language
             "{cause} by {duration}", cause=cause, duration=format_duration(duration_us(body.late_by))
         )
 
-    start = language.gettext("Job {job} goes to other couriers, because {cause}.", job=body.job_id, cause=cause)
+    start = language.gettext("Job {job} was released to other couriers because {cause}.", job=body.job_id, cause=cause)
     return join_sentences(start, language.gettext(NO_CONSEQUENCE))
 
 
@@ -230,15 +236,18 @@ def explain_not_offered(
 ) -> str:
     """Explain to an unsuccessful candidate why another courier got the offer."""
     if alternative.chosen_for_job_id:
-        return language.gettext("You were chosen for another job in the same round.")
+        return language.gettext("You were matched with another job at the same time.")
     if reason.matcher:
-        return language.gettext("The operator's own algorithm {matcher} chose another courier.", matcher=reason.matcher)
+        return language.gettext(
+            "The operator's custom algorithm ({matcher}) chose another courier.", matcher=reason.matcher
+        )
 
     costs = compare_costs(reason.cost, alternative.cost, language)
     if alternative.cost >= reason.cost:
         return language.gettext("Another courier was a better match ({costs}).", costs=costs)
     return language.gettext(
-        "Another courier got this job ({costs}), because this was best for all jobs of the round together.", costs=costs
+        "Another courier got this job because that gave the best overall match for all waiting jobs ({costs}).",
+        costs=costs,
     )
 
 
@@ -248,7 +257,9 @@ def compare_costs(chosen_cost: int, own_cost: int, language: Language = ENGLISH)
     digits = 0 if round(chosen_cost / 1000) != round(own_cost / 1000) else 1
     chosen = quantities.format_number(chosen_cost / 1000, language, f".{digits}f") + " s"
     own = quantities.format_number(own_cost / 1000, language, f".{digits}f") + " s"
-    return language.gettext("{chosen} against your {own}, pickup time plus adjustments", chosen=chosen, own=own)
+    return language.gettext(
+        "{chosen} for them and {own} for you, counting time to pickup and other factors", chosen=chosen, own=own
+    )
 
 
 # --- Prices, surge and advice
@@ -268,7 +279,7 @@ def describe_own_tariff(version: int, language: Language) -> str:
     """State that a fare is based on the client's own tariff. Return an empty string if ``version`` is 0."""
     if not version:
         return ""
-    return language.gettext("The rates are from version {number} of your own tariff.", number=version)
+    return language.gettext("Your custom rates apply (version {number}).", number=version)
 
 
 def _format_line(line: types_pb.PriceLine, currency: str, language: Language) -> str:
@@ -284,14 +295,14 @@ def explain_surge(job_surge: job_pb.JobSurge, fare: types_pb.Price, language: La
     """Explain to a client how surge changes the fare."""
     difference = fare.total.minor_units - job_surge.base_fare_minor_units
     if difference >= 0:
-        message = N_("Surge adds {amount} to your fare (multiplier {multiplier}).")
+        message = N_("Surge adds {amount}, so your fare is {multiplier} of the normal price.")
     else:
-        message = N_("Surge takes {amount} off your fare (multiplier {multiplier}).")
+        message = N_("Dynamic pricing takes {amount} off your fare ({multiplier} of the normal price).")
     amount = quantities.format_amount(abs(difference), fare.total.currency_code, language)
 
     origin = format_record_reason(job_surge, language)
     if job_surge.why.code == types_pb.REASON_CODE_DEMAND:
-        origin = language.gettext("demand and supply around the pickup")
+        origin = language.gettext("supply and demand near the pickup")
 
     change = language.gettext(message, amount=amount, multiplier=f"{job_surge.multiplier_percent} %")
     return join_sentences(change, _label_reason(f"{origin}.", language))
@@ -309,15 +320,17 @@ def _label_reason(reason: str, language: Language) -> str:
 def describe_advice(nudge: courier_pb.Nudge | None, language: Language = ENGLISH) -> str:
     """Advise a courier where to wait and why. ``nudge`` is None if the market has no advice."""
     if nudge is None:
-        return language.gettext("There is no advice at the moment: the market knows too few jobs near you.")
+        return language.gettext("There haven't been enough jobs near you to suggest where to wait.")
 
     if nudge.kind == courier_pb.NUDGE_KIND_MOVE:
-        message = N_("The wait is likely to be shortest in an area about {minutes} min away, even with the travel.")
+        message = N_(
+            "You'll probably get a job soonest in an area about {minutes} min away, even allowing for travel time."
+        )
     else:
-        message = N_("No other area is likely to be clearly better than yours.")
+        message = N_("No other area looks much better than where you are now.")
 
     reason = language.gettext(
-        "It expects about {jobs} jobs an hour, and fewer than {couriers} other couriers wait there.",
+        "We expect about {jobs} jobs an hour in that area. Fewer than {couriers} other couriers are waiting there.",
         jobs=language.number(nudge.jobs_per_hour, 1 if nudge.jobs_per_hour < 10 else 0),
         couriers=nudge.fewer_couriers_than,
     )
@@ -326,17 +339,14 @@ def describe_advice(nudge: courier_pb.Nudge | None, language: Language = ENGLISH
     return join_sentences(
         language.gettext(message, minutes=minutes),
         reason,
-        language.gettext("This is only a forecast, and ignoring it has no consequences."),
+        language.gettext("This is only a forecast, and there's no penalty for ignoring it."),
     )
 
 
 def describe_nudge(nudge: courier_pb.Nudge) -> str:
     """Return a message telling a courier that surge is higher nearby."""
     minutes = max(round(nudge.travel_duration.seconds / 60), 1)
-    return (
-        f"Surge is {nudge.multiplier_percent} % about {minutes} min away. It is up to you whether to go: "
-        "staying has no consequences."
-    )
+    return f"Surge is {nudge.multiplier_percent} % about {minutes} min away. There's no penalty for staying put."
 
 
 def explain_surge_share(pay: types_pb.Price, language: Language = ENGLISH) -> str:
@@ -353,7 +363,7 @@ ACCOUNTS = {
     types_pb.ACCOUNT_CLIENT: N_("Account: fares."),
     types_pb.ACCOUNT_COURIER: N_("Account: pay."),
     types_pb.ACCOUNT_REVIEWER: N_("Account: pay for reviews."),
-    types_pb.ACCOUNT_COURIER_CASH: N_("Account: cash that the courier holds."),
+    types_pb.ACCOUNT_COURIER_CASH: N_("Account: cash held by the courier."),
     types_pb.ACCOUNT_CLIENT_CASH: N_("Account: cash held for the client."),
 }
 _DIRECTIONS = {
@@ -380,12 +390,12 @@ def explain_intervention(body: events_pb.OperatorActed, amount: int = 0, languag
         details.append(language.gettext(_DIRECTIONS[intervention.direction]))
     details.append(_describe_payment(body, amount, language))
     if intervention.evidence:
-        details.append(language.gettext("You agreed: {evidence}.", evidence=intervention.evidence))
+        details.append(language.gettext("How you agreed: {evidence}.", evidence=intervention.evidence))
 
     broken_constraints = [format_reason(why, language) for why in intervention.why]
     violations = "; ".join([*intervention.accepted_violations, *broken_constraints])
     if violations:
-        details.append(language.gettext("The operator accepted that: {violations}.", violations=violations))
+        details.append(language.gettext("The operator overrode these warnings: {violations}.", violations=violations))
 
     return join_sentences(action, *details, reason)
 
@@ -394,7 +404,7 @@ def _describe_action(body: events_pb.OperatorActed, language: Language) -> str:
     """Return the opening sentence of an intervention's explanation."""
     intervention = body.intervention
     if intervention.kind == transparency_pb.INTERVENTION_KIND_ASSIGN_JOB and len(intervention.job_ids) > 1:
-        return language.gettext("An operator chose the courier of {count} jobs.", count=len(intervention.job_ids))
+        return language.gettext("An operator chose the courier for {count} jobs.", count=len(intervention.job_ids))
 
     transfer = next(iter(body.postings.transfers), types_pb.Posting())
     currency = body.postings.currency_code
@@ -438,12 +448,14 @@ def explain_shift(shift: Shift, currency: str, language: Language = ENGLISH) -> 
     texts = [_describe_shift(message, shift, currency, language)]
     if shift.HasField("quiet_since"):
         time = language.moment(shift.quiet_since.ToDatetime(language.time_zone))
-        texts.append(language.gettext("It has no sign of work for a long time after {time}.", time=time))
+        texts.append(language.gettext("No activity was recorded for a long time after {time}.", time=time))
     if shift.HasField("claim"):
         time = language.duration(compute_worked_s(shift.claim) - shift.worked.seconds)
-        texts.append(language.gettext("By your phone's late reports, you worked {time} more.", time=time))
+        texts.append(
+            language.gettext("Updates that arrived late from your phone show you worked an extra {time}.", time=time)
+        )
     if shift.needs_check:
-        texts.append(language.gettext("An operator will check it."))
+        texts.append(language.gettext("An operator will check this shift."))
     return join_sentences(*texts)
 
 
@@ -469,7 +481,7 @@ def describe_expiring_documents(body: events_pb.DocumentsExpiring, zone: tzinfo)
         f"{format_document_kind(document.kind)} at {format_moment(timestamp_us(document.expire_time), zone)}"
         for document in body.documents
     )
-    return f"These documents expire soon: {expiries}. Send new ones to the operator, so that you can continue to work."
+    return f"These documents expire soon: {expiries}. Send new ones to the operator to keep working."
 
 
 # --- Cancellations, failures and expenses
@@ -489,15 +501,15 @@ def _describe_cancellation_payment(
 ) -> str:
     is_unpaid = body.came_no_nearer and all(leg.holder_id != body.courier_id for leg in body.postings.legs)
     if is_unpaid and person_id == body.courier_id:
-        return language.gettext("Your phone came no nearer to the pickup, so you are not paid.")
+        return language.gettext("GPS didn't show you heading to the pickup, so you won't be paid for this job.")
     return _describe_payment(body, amount, language)
 
 
 def explain_late_reservation_end(body: events_pb.ReservationEnded, amount: int, language: Language = ENGLISH) -> str:
     """Explain the fee or compensation when a reservation ends late. For ``amount``, see ``explain_cancellation``."""
-    message = N_("The reserved job {job} was cancelled shortly before its pickup.")
+    message = N_("Reserved job {job} was cancelled shortly before pickup.")
     if body.cause == events_pb.RESERVATION_END_CHANGED:
-        message = N_("The reserved job {job} was changed shortly before its pickup, so the reservation has ended.")
+        message = N_("Job {job} was changed shortly before pickup, so it's no longer reserved.")
     return join_sentences(language.gettext(message, job=body.job_id), _describe_payment(body, amount, language))
 
 
@@ -505,22 +517,22 @@ def explain_postponement(
     body: events_pb.JobReleased, amount: int, language: Language = ENGLISH, person_id: str = ""
 ) -> str:
     """Explain the fee or compensation for postponing an accepted job. For ``amount``, see ``explain_cancellation``."""
-    message = N_("Job {job} was postponed after a courier had accepted it, which counts as a cancellation.")
+    message = N_("Job {job} was postponed after a courier accepted it, which counts as a cancellation.")
     payment = _describe_cancellation_payment(body, amount, language, person_id)
     return join_sentences(language.gettext(message, job=body.job_id), payment)
 
 
 def explain_lost_contact(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
     """Explain a job that failed due to lost contact with its courier. For ``amount``, see ``explain_cancellation``."""
-    start = language.gettext("Job {job} ended as failed.", job=body.job_id)
+    start = language.gettext("Job {job} couldn't be completed.", job=body.job_id)
     return join_sentences(start, _describe_fault(body, language), _describe_payment(body, amount, language))
 
 
 def explain_return(body: events_pb.JobFailed, amount: int, language: Language = ENGLISH) -> str:
     """Explain that a job's goods were returned. For ``amount``, see ``explain_cancellation``."""
-    message = N_("The goods of job {job} were returned, because nobody was at the door. The return is priced.")
+    message = N_("The goods for job {job} were returned because nobody answered the door. The return trip is charged.")
     if body.why.code not in (types_pb.REASON_CODE_UNSPECIFIED, types_pb.REASON_CODE_NOBODY_THERE):
-        message = N_("The goods of job {job} were not delivered, and were returned.")
+        message = N_("The goods for job {job} weren't delivered and were returned.")
     return join_sentences(language.gettext(message, job=body.job_id), _describe_payment(body, amount, language))
 
 
@@ -528,14 +540,14 @@ def explain_partial_job(body: events_pb.JobFailed, person_id: str, amount: int, 
     """Explain a partly completed job, with the person's line items. For ``amount``, see ``explain_cancellation``."""
     is_courier = person_id == body.courier_id
     legs = [leg for leg in body.postings.legs if leg.holder_id == person_id]
-    sentences = [language.gettext("Job {job} ended as failed after some of its stops.", job=body.job_id)]
+    sentences = [language.gettext("Job {job} was only partly completed.", job=body.job_id)]
 
     if any(leg.line == types_pb.PRICE_LINE_KIND_CANCELLATION for leg in legs):
-        rule = N_("Ending a job after the pickup costs at least the cancellation fee.")
+        rule = N_("If a job ends early after pickup, the minimum charge is the cancellation fee.")
     elif is_courier:
-        rule = N_("The pay stays the same.")
+        rule = N_("Your pay stays the same.")
     else:
-        rule = N_("The fare covers only the way to the last served stop.")
+        rule = N_("You only pay for the trip up to the last completed stop.")
 
     is_pay_held = is_courier and any(leg.held for leg in legs)
     if not is_pay_held:
@@ -556,7 +568,7 @@ def explain_partial_job(body: events_pb.JobFailed, person_id: str, amount: int, 
 def explain_expense(body: events_pb.ExpenseAdded, amount: int, language: Language = ENGLISH) -> str:
     """Explain an expense to the client. For ``amount``, see ``explain_cancellation``."""
     kind = language.gettext(format_choice(job_pb.ExpenseKind, body.expense.kind))
-    start = language.gettext("The courier has added an expense to job {job}: {kind}.", job=body.job_id, kind=kind)
+    start = language.gettext("The courier added an expense to job {job}: {kind}.", job=body.job_id, kind=kind)
     return join_sentences(start, _describe_payment(body, amount, language))
 
 
@@ -591,16 +603,18 @@ def _describe_payment(
 
 def explain_rating(rating: rating_pb.Rating, language: Language = ENGLISH) -> str:
     """Explain to the rated person how a rating affects their score."""
-    start = language.gettext("Job {job} was rated with {stars} of 5 stars.", job=rating.job_id, stars=rating.stars)
+    start = language.ngettext(
+        "You got {count} star for job {job}.", "You got {count} stars for job {job}.", rating.stars, job=rating.job_id
+    )
     if rating.cause != policy_pb.EXCLUSION_CAUSE_UNSPECIFIED:
         return join_sentences(start, explain_exclusion(rating, language))
 
     if abs(rating.counted_stars - rating.stars) < 0.005:  # the correction is too small to show at two decimal places
-        message = N_("It counts as {stars}.")
-    elif rating.leniency > 0:  # only in logs written by version 0.3.0
-        message = N_("It counts as {stars}, because this person usually gives {leniency} more stars than others.")
+        return join_sentences(start, _describe_score_change(rating, language))
+    if rating.leniency > 0:  # only in logs written by version 0.3.0
+        message = N_("It counts as {stars} because this person usually rates {leniency} stars higher than others do.")
     else:
-        message = N_("It counts as {stars}, because this person usually gives {leniency} fewer stars than others.")
+        message = N_("It counts as {stars} because this person usually rates {leniency} stars lower than others do.")
 
     stars = _format_stars(rating.counted_stars, language)
     leniency = _format_stars(abs(rating.leniency), language)
@@ -611,11 +625,11 @@ def explain_rating(rating: rating_pb.Rating, language: Language = ENGLISH) -> st
 
 def explain_exclusion(rating: rating_pb.Rating, language: Language) -> str:
     """Explain why a rating is excluded from the score."""
-    if rating.cause == policy_pb.EXCLUSION_CAUSE_REVIEW:
-        reason = _quote(rating.excluded_because, language)
-    else:
-        reason = format_record_reason(rating, language)
-    return language.gettext("It does not count: {reason}.", reason=reason)
+    if rating.cause == policy_pb.EXCLUSION_CAUSE_SAFETY_REPORT:
+        return language.gettext("This rating won't count until someone has reviewed the safety report.")
+    is_review = rating.cause == policy_pb.EXCLUSION_CAUSE_REVIEW
+    reason = _quote(rating.excluded_because, language) if is_review else format_record_reason(rating, language)
+    return language.gettext("This rating doesn't count: {reason}.", reason=reason)
 
 
 def _format_stars(stars: float, language: Language) -> str:
@@ -631,9 +645,9 @@ def _describe_score_change(rating: rating_pb.Rating, language: Language = ENGLIS
 def explain_revised_rating(body: events_pb.RatingRevised, language: Language = ENGLISH, *, counts: bool) -> str:
     """Explain a reviewer's decision on whether a rating counts."""
     if counts:
-        message = N_("{person} decided that the rating of job {job} counts after all: {reason}.")
+        message = N_("{person} decided that the rating for job {job} counts after all: {reason}.")
     else:
-        message = N_("{person} decided that the rating of job {job} no longer counts: {reason}.")
+        message = N_("{person} decided that the rating for job {job} no longer counts: {reason}.")
 
     reason = _quote(body.reason, language)
     verdict = language.gettext(message, person=body.decided_by, job=body.rating.job_id, reason=reason)
@@ -643,13 +657,13 @@ def explain_revised_rating(body: events_pb.RatingRevised, language: Language = E
 def explain_standing(change: rating_pb.StandingChange | None, language: Language = ENGLISH) -> str:
     """Explain a change in an account's standing. If ``change`` is None, state that the account is in good standing."""
     if change is None:
-        return language.gettext("You are in good standing: no decision has restricted your access.")
+        return language.gettext("Your account is in good standing, with no restrictions.")
 
     before = language.gettext(get_level_name(change.before))
     after = language.gettext(get_level_name(change.after))
-    message = N_("Your account changed from {before} to {after}.")
+    message = N_("Your account status changed from {before} to {after}.")
     if change.before == change.after:
-        message = N_("The status of your account stays the same: {after}.")
+        message = N_("Your account status hasn't changed ({after}).")
     start = language.gettext(message, before=before, after=after)
 
     if change.rule:
@@ -670,8 +684,10 @@ def explain_contest_reply(review: transparency_pb.Review, language: Language = E
     """Return the reviewer's reply to a contested decision."""
     answer = _quote(review.answer, language)
     if review.outcome == transparency_pb.REVIEW_OUTCOME_UPHELD:
-        return language.gettext("The decision stands. Answer: {answer}", answer=answer)
-    return language.gettext("You were right, and the decision is reversed. Answer: {answer}", answer=answer)
+        return language.gettext("The decision stands. The reviewer wrote: {answer}", answer=answer)
+    return language.gettext(
+        "Your appeal was successful and the decision was reversed. The reviewer wrote: {answer}", answer=answer
+    )
 
 
 # --- Job changes requested by a client
@@ -686,7 +702,7 @@ def explain_change_quote(change: job_pb.JobChange, language: Language = ENGLISH)
         + describe_pickup_change(change, language),
     ]
     if obstacles := "; ".join(change.obstacles):
-        sentences.append(language.gettext("The change is not possible: {obstacles}.", obstacles=obstacles))
+        sentences.append(language.gettext("This change isn't possible: {obstacles}.", obstacles=obstacles))
     return join_sentences(*sentences)
 
 
@@ -699,10 +715,10 @@ def explain_change_request(change: job_pb.JobChange, language: Language, *, by_h
         pay = join_sentences(new_pay, _describe_earlier_total(change.before.pay, change.after.pay, language))
 
     return join_sentences(
-        language.gettext("The client asks for a change of job {job}.", job=change.job_id),
+        language.gettext("The client wants to change job {job}.", job=change.job_id),
         pay,
         _describe_trip_change(change, language) + describe_pickup_change(change, language),
-        language.gettext("You decide: declining has no consequences."),
+        language.gettext("There's no penalty for declining."),
     )
 
 
@@ -710,15 +726,17 @@ def _describe_trip_change(change: job_pb.JobChange, language: Language) -> str:
     before = _format_trip(change.before, language)
     after = _format_trip(change.after, language)
     if before == after:
-        return language.gettext("The trip stays {trip}.", trip=after)
-    return language.gettext("The trip was {before}, and would be {after}.", before=before, after=after)
+        return language.gettext("The trip is still {trip}.", trip=after)
+    return language.gettext("The trip would change from {before} to {after}.", before=before, after=after)
 
 
 def _describe_earlier_total(before: types_pb.Price, after: types_pb.Price, language: Language) -> str:
     total = before.total
     if total.minor_units == after.total.minor_units:
-        return language.gettext("That is the same as before.")
-    return language.gettext("It was {amount}.", amount=format_amount(total.minor_units, total.currency_code, language))
+        return language.gettext("That's the same as before.")
+    return language.gettext(
+        "It was {amount} before.", amount=format_amount(total.minor_units, total.currency_code, language)
+    )
 
 
 def describe_pickup_change(change: job_pb.JobChange, language: Language) -> str:
@@ -726,14 +744,14 @@ def describe_pickup_change(change: job_pb.JobChange, language: Language) -> str:
     text = ""
     if change.pickup_moved_metres:
         distance = quantities.format_exact_km(change.pickup_moved_metres, language)
-        text += " " + language.gettext("The pickup moves by {distance}.", distance=distance)
+        text += " " + language.gettext("The new pickup is {distance} from the original one.", distance=distance)
 
     if change.after.pickup_after != change.before.pickup_after:
         time = format_market_time(timestamp_us(change.after.pickup_after), language)
         text += " " + language.gettext("The new pickup time is {time}.", time=time)
         if change.before.HasField("pickup_after"):
             earlier = format_market_time(timestamp_us(change.before.pickup_after), language)
-            text += " " + language.gettext("Before, it was {time}.", time=earlier)
+            text += " " + language.gettext("The previous time was {time}.", time=earlier)
 
     return text
 
@@ -747,15 +765,15 @@ def _format_trip(terms: job_pb.JobTerms, language: Language) -> str:
 def explain_change_outcome(change: job_pb.JobChange, language: Language = ENGLISH) -> str:
     """Explain to the client the outcome of a change that the courier was asked to approve or made themselves."""
     if change.by_driver:
-        sentence = language.gettext("The driver priced ride {job} again at its end.", job=change.job_id)
+        sentence = language.gettext("The driver recalculated the fare at the end of ride {job}.", job=change.job_id)
         return join_sentences(sentence, explain_change_quote(change, language))
     if change.state == job_pb.JOB_CHANGE_STATE_MADE:
-        return language.gettext("The courier agreed to your change of job {job}.", job=change.job_id)
+        return language.gettext("The courier accepted your change to job {job}.", job=change.job_id)
 
     if change.state == job_pb.JOB_CHANGE_STATE_DECLINED:
-        message = N_("The courier declined your change of job {job}. The job stays as it was.")
+        message = N_("The courier declined your change to job {job}. The job stays the same.")
     else:
-        message = N_("The market ended your change of job {job}. The job stays as it was.")
+        message = N_("Your change to job {job} didn't go through. The job stays the same.")
 
     reason = _label_reason(change.reason, language) if change.reason else ""
     return join_sentences(language.gettext(message, job=change.job_id), reason)

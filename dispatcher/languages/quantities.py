@@ -95,9 +95,13 @@ def get_level_name(level: int) -> str:
 
 
 _ESTIMATES = {
-    job_pb.TRIP_SOURCE_TABLE: N_("The trip was estimated from a table of travel times, not measured by the router."),
-    job_pb.TRIP_SOURCE_STRAIGHT_LINE: N_("The trip was estimated from the straight line, not measured by the router."),
-    job_pb.TRIP_SOURCE_OFF_MAP: N_("The part of the trip outside the map was estimated from the straight line."),
+    job_pb.TRIP_SOURCE_TABLE: N_("This trip was estimated from typical travel times, not from an actual route."),
+    job_pb.TRIP_SOURCE_STRAIGHT_LINE: N_(
+        "This trip was estimated from the straight-line distance, not from an actual route."
+    ),
+    job_pb.TRIP_SOURCE_OFF_MAP: N_(
+        "Part of this trip is outside the map, so that part was estimated from the straight-line distance."
+    ),
 }
 
 

@@ -36,7 +36,7 @@ def extract(*_arguments: object, **_options: object) -> Iterator[tuple[int, str 
         words += [format_choice(enum, value) for value in enum.values() if value]
     words += [kind.why_job_waits for kind in FILTERS.values()]
     for term in COST_TERMS.values():
-        words += [text for text in (term.words, term.note) if text]
+        words += [text for text in (term.words, term.rule, term.note) if text]
 
     # Babel expects the line number, the name of the gettext function, the message, and comments.
     for word in words:

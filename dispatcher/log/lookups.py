@@ -355,4 +355,4 @@ async def fetch_policy_history(pool: asyncpg.Pool, market_id: str, file_id: str)
 async def list_webhooks(pool: asyncpg.Pool, market_id: str, client_id: str) -> list[Webhook]:
     """Return a client's webhook, or all webhooks if ``client_id`` is empty. Secrets are omitted."""
     rows = await pool.fetch(query("webhooks"), market_id, client_id)
-    return [Webhook(**{name: row[name] for name in Webhook.DESCRIPTOR.fields_by_name}) for row in rows]
+    return [Webhook(**{name: row[name] for name in Webhook.DESCRIPTOR.fields_by_name if name in row}) for row in rows]

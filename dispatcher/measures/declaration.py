@@ -156,7 +156,7 @@ class Period(Enum):
 
     WEEK = "this week"
     LOG = "since the market opened"
-    RECENT = "full history of couriers active in the last five weeks"
+    RECENT = "all time, for couriers active in the last five weeks"
     NOW = "at present"
 
 

@@ -43,11 +43,11 @@ COMMON_PARTS: Parts = {
     "all": "",
     "count": Part("number", Unit.COUNT),
     "mean": "mean",
-    "p10": "1 in 10 is at most",
+    "p10": "10th percentile",
     "p50": "median",
-    "p90": "9 in 10 are at most",
+    "p90": "90th percentile",
     "this week": "this week",
-    SINCE_THE_START: "since the start",
+    SINCE_THE_START: "all time",
 }
 
 

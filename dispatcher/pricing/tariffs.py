@@ -64,13 +64,13 @@ class Term(NamedTuple):
 
 # Keyed by tariff field name.
 TRIP_TERMS = {
-    "base": Term(BASE, types_pb.REASON_CODE_BASE, N_("{amount} as a base")),
+    "base": Term(BASE, types_pb.REASON_CODE_BASE, N_("a base rate of {amount}")),
     "per_km": Term(DISTANCE, types_pb.REASON_CODE_DISTANCE, N_("{amount} a kilometre")),
     "per_minute": Term(TIME, types_pb.REASON_CODE_TIME, N_("{amount} a minute")),
-    "per_stop": Term(types_pb.PRICE_LINE_KIND_STOPS, types_pb.REASON_CODE_STOPS, N_("{amount} for each further stop")),
+    "per_stop": Term(types_pb.PRICE_LINE_KIND_STOPS, types_pb.REASON_CODE_STOPS, N_("{amount} for each extra stop")),
 }
-_PER_PARCEL = Term(PARCELS, types_pb.REASON_CODE_PARCELS, N_("each parcel beyond {number}"))
-_PER_KG = Term(WEIGHT, types_pb.REASON_CODE_WEIGHT, N_("each started kilogram beyond {number}"))
+_PER_PARCEL = Term(PARCELS, types_pb.REASON_CODE_PARCELS, N_("per parcel above {number}"))
+_PER_KG = Term(WEIGHT, types_pb.REASON_CODE_WEIGHT, N_("per kg or part of a kg above {number} kg"))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -95,7 +95,7 @@ async def audit(
 
     print_audit(name, result)
     if source is None:
-        typer.echo("The result is stored. A running server shows it on the dashboards within a minute.")
-    typer.echo(f"Report: {out / 'audit.html'}" if out else "Add --out DIRECTORY for an HTML report with plots.")
+        typer.echo("Result saved. If the server is running, it will appear on the dashboards within a minute.")
+    typer.echo(f"Report: {out / 'audit.html'}" if out else "Add --out DIRECTORY for an HTML report with charts.")
     if out:
         typer.echo(f"The Parquet files in {out} list every trip, so protect them like the source data.")

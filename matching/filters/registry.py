@@ -62,7 +62,7 @@ class Position(Filter):
     """The courier has a recent GPS fix and a reachable phone. The market checks this before the round."""
 
     number = EligibilityFilter.POSITION
-    why_job_waits = "with an old position or an unreachable phone"
+    why_job_waits = "with an outdated location or an unreachable phone"
     why_no_offer = "your phone could not be reached, or your last position was too old"
 
 
@@ -70,9 +70,9 @@ class Vehicle(CapabilityFilter):
     """The courier's vehicle type is allowed for the job and can be routed through its stops."""
 
     number = EligibilityFilter.VEHICLE
-    why_job_waits = "with another type of vehicle than the job needs"
+    why_job_waits = "with the wrong type of vehicle"
     why_no_offer = "the job needs another type of vehicle"
-    constraint = Constraint("vehicle", "the job needs another type of vehicle")
+    constraint = Constraint("vehicle", "the job needs a different type of vehicle")
 
     def needs(self) -> Ints:
         return np.array([self.jobs.needs.vehicles, *self._has_route]).T
@@ -97,9 +97,9 @@ class Zone(CapabilityFilter):
     """No geofence excludes the courier's vehicle from the pickup or the drop-off."""
 
     number = EligibilityFilter.ZONE
-    why_job_waits = "with a vehicle that a zone does not allow"
+    why_job_waits = "with a vehicle that isn't allowed in the zone"
     why_no_offer = "a zone does not allow your vehicle"
-    constraint = Constraint("zone", "a zone does not allow the courier's vehicle")
+    constraint = Constraint("zone", "the courier's vehicle isn't allowed in a zone on the route")
 
     def matters(self) -> bool:
         return bool(np.count_nonzero(self.jobs.barred))
@@ -149,9 +149,9 @@ class Skills(CapabilityFilter):
     """The courier has every skill that the job requires."""
 
     number = EligibilityFilter.SKILLS
-    why_job_waits = "without a required skill"
+    why_job_waits = "missing a required skill"
     why_no_offer = "the job needs a skill that is not in your profile"
-    constraint = Constraint("skills", "the courier lacks {amount:g} of the required skills")
+    constraint = Constraint("skills", "the courier is missing {amount:g} of the required skills")
 
     def matters(self) -> bool:
         return bool(self.jobs.needs.skills.size or np.count_nonzero(self.jobs.unmet_skills))
@@ -175,7 +175,7 @@ class Queue(Filter):
     """Nobody further ahead in the pickup zone's queue can take the job. Enforced by ``edges.zone_queues``."""
 
     number = EligibilityFilter.QUEUE
-    why_job_waits = "without a turn in the queue of the pickup's zone"
+    why_job_waits = "not next in the pickup zone's queue"
     why_no_offer = "other couriers were ahead of you in the queue of the pickup's zone"
 
 
@@ -185,22 +185,20 @@ class Reach(ArrivalFilter):
     number = EligibilityFilter.REACH
     why_job_waits = "too far from the pickup"
     why_no_offer = "you were too far from the pickup"
-    constraint = Constraint("reach", "the way to the pickup is {amount:.0f} s too long")
+    constraint = Constraint("reach", "the pickup is {amount:.0f} s too far away")
 
     def bound(self, pickups: Pickups) -> tuple[Floats, Floats]:
         return pickups.travel_s, self.problem.reach_s()[pickups.job]
 
 
-EXCLUDED = Constraint(
-    "excluded", "the courier is blocked from matches with the client, or has recently declined the job"
-)
+EXCLUDED = Constraint("excluded", "the courier is blocked for this client, or recently declined the job")
 
 
 class Blocked(ExclusionFilter):
     """There is no block between the client and the courier."""
 
     number = EligibilityFilter.BLOCKED
-    why_job_waits = "blocked from matches with the client"
+    why_job_waits = "blocked for this client"
     why_no_offer = "you are blocked from matches with this client"
     constraint = EXCLUDED
 
@@ -209,7 +207,7 @@ class Declined(ExclusionFilter):
     """The courier has not recently declined the job."""
 
     number = EligibilityFilter.DECLINED
-    why_job_waits = "who lately declined the job, missed its offer or lost it"
+    why_job_waits = "who recently declined, missed or lost this job"
     why_no_offer = "you had declined it, not answered its offer or no longer had it, and the policy's wait was not over"
     constraint = EXCLUDED
 
@@ -218,7 +216,7 @@ class Destination(PairFilter):
     """The drop-off brings the courier closer to their chosen destination."""
 
     number = EligibilityFilter.DESTINATION
-    why_job_waits = "with another destination"
+    why_job_waits = "heading in a different direction"
     why_no_offer = "the job does not end nearer to your destination"
 
     def matters(self) -> bool:
@@ -259,7 +257,7 @@ class ShiftEnd(ArrivalFilter):
     """The pickup comes before the end of the courier's shift."""
 
     number = EligibilityFilter.SHIFT_END
-    why_job_waits = "with a shift that ends before the pickup"
+    why_job_waits = "whose shift ends before the pickup"
     why_no_offer = "your shift ends before you could have reached the pickup"
     constraint = Constraint("shift_end", "the pickup is {amount:.0f} s after the end of the shift")
 
@@ -277,9 +275,9 @@ class Reserved(PickupFilter, RouteFilter):
     """After this job, the courier still reaches their next reserved or planned job on time."""
 
     number = EligibilityFilter.RESERVED
-    why_job_waits = "who would be late for a job that they have reserved, or that is planned for them"
+    why_job_waits = "who would be late for a reserved or planned job"
     why_no_offer = "you would have been late for a job that you have reserved, or that is planned for you"
-    constraint = Constraint("reserved", "the courier reaches a reserved job {amount:.0f} s late")
+    constraint = Constraint("reserved", "the courier would be {amount:.0f} s late for a reserved job")
 
     def matters(self) -> bool:
         return bool(np.count_nonzero(np.isfinite(self.couriers.reserved_in_s)))
@@ -344,7 +342,7 @@ class Promise(PickupFilter, RouteFilter):
     """
 
     number = EligibilityFilter.PROMISE
-    why_job_waits = "unable to keep the promises to this client or to other clients"
+    why_job_waits = "who would miss a time promised to this or another client"
     why_no_offer = "you could not have kept the promises to this client or to your other clients"
     latest = Constraint("latest", "{amount:.0f} s after the latest allowed time")
     promise = Constraint("promise", "{amount:.0f} s after the promised time")
@@ -444,7 +442,7 @@ class PickupLimit(PairFilter):
     """Driving to the pickup takes no longer than waiting for a nearer ride. Proposed plans are exempt."""
 
     number = EligibilityFilter.PICKUP_LIMIT
-    why_job_waits = "likely to get a nearer ride soon"
+    why_job_waits = "likely to get a closer ride soon"
     why_no_offer = "waiting for a nearer ride was likely to take less time than driving to this one"
 
     def matters(self) -> bool:
@@ -469,7 +467,7 @@ class Nearest(Filter):
     """The courier is among the ``candidates_per_job`` nearest eligible couriers. Enforced by the search."""
 
     number = EligibilityFilter.NEAREST
-    why_job_waits = "behind enough nearer couriers"
+    why_job_waits = "not among the closest couriers"
     why_no_offer = "enough other couriers were nearer"
 
 
@@ -477,7 +475,7 @@ class Truncated(Filter):
     """The courier was checked before the round ran out of time. Enforced by the search."""
 
     number = EligibilityFilter.TRUNCATED
-    why_job_waits = "not compared, because the round ran out of time"
+    why_job_waits = "not checked because matching ran out of time"
     why_no_offer = "the round ran out of time before it compared you"
 
 

@@ -23,7 +23,7 @@ WORDING = {
     "acceptance_rate": "with an acceptance rate",
     "just_declined": "who declined in the last 3 min",
     "decline_streak": "who recently declined twice in a row",
-    "attempt": "who are not the first to be asked",
+    "attempt": "who weren't asked first",
     "rating": "rated",
     "tip_minor_units": "who are tipped",
     "group": "in group",

@@ -76,7 +76,7 @@ class Description:
         if value is None:
             return "–"
         if key in SHARES:
-            return f"{100 * value:.1f} %"
+            return f"{100 * value:.1f}%"
         if key.startswith(("pay_per_", "median_pay")):
             return format_amount(value, self.currency)
         return f"{value:,}" if key == "trips" else f"{value:.1f}"
@@ -87,15 +87,15 @@ class Description:
             "trips": "Completed trips",
             "pay_per_trip": "Mean pay per trip",
             "median_pay": "Median pay per trip",
-            "pay_per_km": "Pay per km on a trip",
-            "pay_per_hour": "Pay per hour on a trip",
-            "take_rate": "Take rate (after all pay, with wages and top-ups)",
+            "pay_per_km": "Pay per km during trips",
+            "pay_per_hour": "Pay per hour during trips",
+            "take_rate": "Take rate (after all pay, including wages and top-ups)",
             "take_rate_on_trips": "Take rate on trips (1 − pay / fare)",
-            "tip_share": "Tips, as a share of pay and tips",
+            "tip_share": "Tips as a share of earnings",
         }
         known = [key for key in labels if self.overall[key] is not None]
         facts = [(labels[key], self.format_figure(self.overall, key)) for key in known]
-        return [*facts, ("Trips left out", format_counts(self.excluded))] if self.excluded else facts
+        return [*facts, ("Trips excluded", format_counts(self.excluded))] if self.excluded else facts
 
 
 def describe_pay(observations: Observations) -> Description:
@@ -160,7 +160,7 @@ def _check_speeds(overall: Figures, trend: Sequence[Figures]) -> list[str]:
     warnings = []
     speed = overall["speed_kmh"]
     if speed is not None and not MIN_SPEED_KMH <= speed <= MAX_SPEED_KMH:
-        warnings.append(f"The median speed is {speed:.3g} km/h. Check the units of distance and duration.")
+        warnings.append(f"The median speed is {speed:.3g} km/h. Check the distance and duration units.")
 
     # Look back two periods, because a change in mid-period appears as two smaller steps.
     jumps = []

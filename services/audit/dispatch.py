@@ -56,7 +56,7 @@ def audit_dispatch(
     )
     missing = sample.find_shortfall()
     if observations.candidates.is_empty() and NO_RIVALS in sample.excluded:
-        missing = "the couriers who were eligible for each offer"
+        missing = "a list of the eligible couriers for each offer"
     if missing:
         return dict.fromkeys(tests, count_offers(report_missing(missing), sample)), []
 
@@ -100,8 +100,8 @@ class _DispatchModel:
             rows = side.rows & is_contest[self._sets]
             wins = int(self._is_chosen[rows].sum())
             expected = max(float(neutral_chances[rows].sum()), 1)
-            counts = f"{wins:,} of the offers instead of an expected {expected:,.0f}"
-            unsized = Finding(Verdict.FOUND, f"competing with {rival.label}, {side.label} got {counts}.")
+            counts = f"{wins:,} of the offers instead of the expected {expected:,.0f}"
+            unsized = Finding(Verdict.FOUND, f"when competing with {rival.label}, {side.label} got {counts}.")
             if wins < MIN_WINS and estimate_shortfall(wins, expected, tail).low > MIN_BLOCKED_PERCENT:
                 return unsized
 
@@ -116,11 +116,11 @@ class _DispatchModel:
         estimate = model.estimate_ratio(advantage, one_second, couriers, tail)
         size = estimate.to_magnitude()
         sentence = (
-            f"{pair.subject.label} are treated as {size.effect:.0f} s"
+            f"{pair.subject.label} are treated as if they were {size.effect:.0f} s"
             f" {'closer to' if estimate.effect > 0 else 'further from'} the pickup than {pair.reference.label}"
-            f" ({size.low:.0f} to {size.high:.0f} s). When competing with them, they got {counts}."
+            f" ({size.low:.0f} to {size.high:.0f} s). Head to head, they got {counts}."
         )
         # Unobserved delays, such as a river crossing, correlate with declines and idle time, so widen the margin when
         # pickup time is a weak predictor.
         negligible_s = max(NEGLIGIBLE_S, NEGLIGIBLE_LOG_ODDS / float(one_second @ model.coefficients))
-        return judge(estimate, sentence, "s of pickup time", negligible_s, TARGET_S)
+        return judge(estimate, sentence, " s of pickup time", negligible_s, TARGET_S)

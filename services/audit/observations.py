@@ -73,7 +73,7 @@ MAX_CATEGORIES = 12
 # The standard columns that users can test. A model does not control for a column that it tests.
 LABELS = ("vehicle", "tariff", "policy_version", "client_id")
 TESTABLE = (*LABELS, "tip_minor_units", "rating", "idle_s", "income_gap")
-NO_DECLINES = "declined offers and their pay: without them, selective couriers appear to be treated differently"
+NO_DECLINES = "declined offers and their pay. Without them, selective couriers appear to be treated differently"
 
 PAY = pl.col("pay_minor_units")
 FARE = pl.col("fare_minor_units")
@@ -144,7 +144,7 @@ def _check_attribute(name: str, columns: Sequence[pl.Series]) -> None:
     if name not in TESTABLE and name in (*OFFERS, *CANDIDATES, "courier", "declined_earlier", "recipient_id", "*"):
         raise AuditError(f"by {name}: the models already use this column. Choose an attribute such as a group or tip")
     if not columns:
-        raise AuditError(f"by {name}: there is no such column. Audit without it to list the unused columns")
+        raise AuditError(f"by {name}: there is no such column. Run the audit without it to list the unused columns")
 
     for column in columns:
         if not column.dtype.is_numeric() and (count := column.drop_nulls().n_unique()) > MAX_CATEGORIES:
@@ -179,13 +179,13 @@ class Sample:
     def find_shortfall(self) -> str:
         """Describe the data that the sample is missing, or return an empty string if it is sufficient."""
         if len(self.offers) < MIN_OFFERS:
-            return f"{MIN_OFFERS} comparable offers, but has {len(self.offers)}"
+            return f"{MIN_OFFERS} comparable offers (found {len(self.offers)})"
 
         if self.offers["make_time"].dt.time().n_unique() <= 2:  # dates only: midnight in summer or winter time
-            return "the time of day of each offer: without it, a night rate looks like unequal treatment"
+            return "the time of day of each offer. Without it, a night rate looks like unequal treatment"
 
         couriers = self.offers["courier_id"].n_unique()
-        return f"{MIN_COURIERS} couriers, but has {couriers}" if couriers < MIN_COURIERS else ""
+        return f"{MIN_COURIERS} couriers (found {couriers})" if couriers < MIN_COURIERS else ""
 
 
 def _add_counts(first: Mapping[str, int], second: Mapping[str, int]) -> dict[str, int]:

@@ -92,7 +92,7 @@ def audit_pay(
     without_fares, _ = _PayModel(offers.with_columns(FARE * 0), design, observations.currency).test_all(tail)
     for index, other in enumerate(without_fares):
         if findings[index].verdict is Verdict.NOT_FOUND and other.verdict is Verdict.FOUND:
-            findings[index] = report_missing("a column that explains the fares: pay differs, but so do the fares")
+            findings[index] = report_missing("a column that explains the fares. Pay differs, but so do the fares")
 
     counted = {test: count_offers(finding, sample) for test, finding in zip(tests, findings, strict=True)}
     return counted, [label for column, label in CONTROLS.items() if offers[column].count()], courier_pay
@@ -129,8 +129,8 @@ class _PayModel:
 
         amount = format_amount(spread.effect / 100 * self._typical_pay.mean(), self._currency)
         sentence = (
-            f"For similar trips, a typical courier is offered {spread.effect:.1f} % more or less than the average"
-            f" ({spread.low:.1f} to {spread.high:.1f} %), about {amount} per offer."
+            f"For similar trips, a typical courier is offered {spread.effect:.1f}% more or less than the average"
+            f" ({spread.low:.1f} to {spread.high:.1f}%), about {amount} per offer."
         )
         return [judge(spread, sentence, "%", NEGLIGIBLE_PERCENT, TARGET_PERCENT), *findings], sorted(effects.tolist())
 
@@ -149,8 +149,8 @@ class _PayModel:
 
         size = estimate.to_magnitude()
         sentence = (
-            f"{pair.subject.label} are offered {size.effect:.1f} % {'more' if points.effect > 0 else 'less'} for"
-            f" similar trips than {pair.reference.label} ({size.low:.1f} to {size.high:.1f} %),"
+            f"{pair.subject.label} are offered {size.effect:.1f}% {'more' if points.effect > 0 else 'less'} for"
+            f" similar trips than {pair.reference.label} ({size.low:.1f} to {size.high:.1f}%),"
             f" about {amount} per offer."
         )
         finding = judge(estimate, sentence, "%", NEGLIGIBLE_PERCENT, TARGET_PERCENT)
@@ -161,13 +161,13 @@ class _PayModel:
     def _find_reverse_cause(self, name: str, rows: Bools, effect: float) -> str:
         """Describe the data needed to rule out reverse causation, or return an empty string if none is needed."""
         if name == "tip_minor_units" and effect > 0 and not self._offers["fare_minor_units"].sum():
-            return "the fares: better-paid trips have higher tips, as they would if clients tip a share of the fare"
+            return "the fares. Better-paid trips have higher tips, but clients may simply tip a share of the fare"
 
         if name == "attempt" and self._offers["job_id"].count():
             unexplained = self._offers.select("job_id", percent=self._controls.remove_from(self._percent))
             changes = unexplained.select(pl.col("percent") - pl.first("percent").over("job_id")).to_numpy()
             if changes[rows].mean() / effect < 0.5:
-                return "a column that explains the pay of jobs that get declined: it differed from their first offer on"
+                return "a column that explains why declined jobs pay differently, even on their first offer"
         return ""
 
 

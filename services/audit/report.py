@@ -25,14 +25,13 @@ PAY_NOTE = (
 )
 TREND_NOTE = "The pay index compares trips of equal distance, duration and, if known, time of day. It starts at 100."
 CAVEAT = (
-    'Findings are associations, not proof of a rule or of intent, and "not found" does not mean fair. Not tested:'
-    " attributes that are not listed, pay cuts for everyone, who gets the longer trips, bonuses, lockouts and"
-    " deactivations."
+    'Findings show associations, not proof of a rule or intent, and "not found" does not mean fair. The audit does not'
+    " test unlisted attributes, across-the-board pay cuts, who gets longer trips, bonuses, lockouts or deactivations."
 )
 CAPTION = (
-    "Estimates with confidence intervals, which hold together at 95 %. Filled points are findings, and crosses"
-    " have too little data. To the right of zero, couriers with the attribute, or with more of it, are better off."
-    " Personalised pay is a spread, so it has no direction."
+    "Estimates with simultaneous 95% confidence intervals. Filled points mark findings, and crosses mean too little"
+    " data. A point to the right of zero means that couriers with the attribute (or more of it) are better off."
+    " Personalised pay measures variation between couriers, so it has no direction."
 )
 MODELS = {"pay": "difference in pay for similar trips (%)", "offers": "head start (seconds of pickup time)"}
 BY_LENGTH = {
@@ -148,11 +147,11 @@ def _describe_models(audit: Audit) -> str:
         finding = audit.findings[f"{model}:rating"]
         if controls:
             sentences.append(
-                f"The model of {model} uses {finding.offers:,} offers, fits its attributes together, and controls"
+                f"The {model} model uses {finding.offers:,} offers, tests all attributes together and controls"
                 f" for {', '.join(controls)}."
             )
         if finding.excluded:
-            sentences.append(f"Excluded from the model of {model}: {format_counts(finding.excluded)}.")
+            sentences.append(f"Excluded from the {model} model: {format_counts(finding.excluded)}.")
     return " ".join([*sentences, CAVEAT])
 
 
@@ -207,7 +206,7 @@ def draw_audits(audits: Mapping[str, Audit], colours: Sequence[str] = (BLUE,)) -
     couriers.update_xaxes(title="pay for similar trips, compared with the average courier (%)")
     couriers.update_xaxes(autorangeoptions_include=[-10, 10])
 
-    spread = "Chance alone causes some spread, which the test for personalised pay allows for."
+    spread = "Some variation is due to chance. The personalised pay test allows for this."
     charts = CaptionedChart("Audit", CAPTION, intervals), CaptionedChart("Pay across couriers", spread, couriers)
     return [chart for chart in charts if chart.figure.data]
 

@@ -63,9 +63,12 @@ def judge(estimate: Estimate, sentence: str, unit: str, negligible: float, targe
 
     largest = max(-estimate.low, estimate.high)
     if largest < target:
-        return Finding(Verdict.NOT_FOUND, f"Any difference is at most {largest:.1f} {unit}.", *estimate)
+        bound = (int(10 * largest) + 1) / 10
+        return Finding(Verdict.NOT_FOUND, f"Any difference is under {bound:.1f}{unit}.", *estimate)
 
-    summary = f"Needs more couriers or offers: it could be from {estimate.low:.1f} to {estimate.high:.1f} {unit}."
+    summary = (
+        f"Needs more couriers or offers. The difference could be {estimate.low:z.1f} to {estimate.high:z.1f}{unit}."
+    )
     return Finding(Verdict.TOO_LITTLE_DATA, summary, *estimate)
 
 
@@ -101,7 +104,7 @@ def judge_attribute(model: Model, name: str, tail: float) -> Finding:
     optional: list[Finding] = []
     for pair in pairs:
         if twin := design.find_confounder(name, pair, model.gram):
-            summary = f"In these data, {name} cannot be told apart from {twin}. Remove one of them, and audit again."
+            summary = f"The effect of {name} can't be separated from {twin}. Remove one and rerun the audit."
             finding = Finding(Verdict.TOO_LITTLE_DATA, summary)
         else:
             finding = model.compare(name, pair, tail / len(pairs))

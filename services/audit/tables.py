@@ -109,7 +109,7 @@ def _parse_offers(parser: _Parser, by: Collection[str]) -> pl.DataFrame:
     commission = minor["commission"] * pl.col("commission").sum().sign()  # statements show deductions as negative
     pay = pl.coalesce(PAY, minor["pay"], minor["pay_with_tip"] - TIP, FARE - commission, minor["pay_with_tip"])
     if table["pay_with_tip"].count() and table.select(((pay == minor["pay_with_tip"]) & TIP.is_null()).all()).item():
-        parser.notes.append("Pay includes tips, because no column separates them.")
+        parser.notes.append("Pay includes tips, because there's no separate tip column.")
         parser.table = table.with_columns(pay)
     else:
         parser.table = table.with_columns(pay, pl.coalesce(TIP, minor["pay_with_tip"] - pay))
@@ -118,7 +118,7 @@ def _parse_offers(parser: _Parser, by: Collection[str]) -> pl.DataFrame:
     parser.skip("answer_time", pl.col("answer_time") < pl.col("make_time"), "must not be before make_time")
     parser.skip("pay_with_tip", TIP < -1, "must not be less than the pay")
     parser.skip("offer_id", pl.col("courier_id").n_unique().over("offer_id") > 1, "must belong to only one courier")
-    parser.skip("offer_id", ~pl.struct(OFFERS.names()).is_first_distinct(), "must not repeat an identical row")
+    parser.skip("offer_id", ~pl.struct(OFFERS.names()).is_first_distinct(), "must not appear in duplicate rows")
     return _fill_tips(parser.finish().drop(OFFER_INPUTS.keys() - OFFERS.keys()))
 
 
@@ -160,7 +160,7 @@ class _Parser:
         """Convert the table to the schema, filling absent columns with nulls and keeping the extra ones in ``by``."""
         extras = [name for name in self.table.columns if name not in schema]
         if unused := [name for name in extras if name not in by]:
-            self.notes.append(f"Columns of {self._label} that were not used: {', '.join(unused)}.")
+            self.notes.append(f"Unused columns in the {self._label} table: {', '.join(unused)}.")
 
         columns = [self._parse_column(name, kind) for name, kind in schema.items()]
         self.table = pl.DataFrame([*columns, *(self._parse_extra(name) for name in extras if name in by)])
@@ -176,7 +176,7 @@ class _Parser:
         problem = f"{column} {rule} (row {rows[0] + 1} has {'nothing' if value is None else repr(str(value)[:60])})"
         if len(rows) > len(self.table) / 2:
             raise AuditError(f"{self._label}: most rows are invalid: {problem}")
-        self.notes.append(f"Skipped {len(rows):,} of {len(self.table):,} rows of {self._label}: {problem}.")
+        self.notes.append(f"Skipped {len(rows):,} of {len(self.table):,} rows in the {self._label} table: {problem}.")
         self.is_valid &= ~is_invalid
 
     def finish(self) -> pl.DataFrame:
@@ -198,7 +198,7 @@ class _Parser:
             return text
         if kind == TIME:
             times = text.map_elements(self._parse_time, TIME)
-            rule = "must be like 2026-03-04 or 2026-03-04T18:30:00Z, or match the layout's time_format"
+            rule = "must look like 2026-03-04 or 2026-03-04T18:30:00Z, or match the layout's time_format"
             self.skip(name, text.is_not_null() & times.is_null(), rule)
             return times
 
@@ -207,7 +207,7 @@ class _Parser:
         is_in_range = numbers.is_between(lowest, MAX_VALUE).fill_null(value=False)
         self.skip(name, text.is_not_null() & ~is_in_range, f"must be a number from {lowest:,.0f} to {MAX_VALUE:,.0f}")
         if name.endswith("_minor_units"):
-            self.skip(name, (numbers - numbers.round()).abs() > 1e-6, "must be whole, such as 1250 for $12.50")
+            self.skip(name, (numbers - numbers.round()).abs() > 1e-6, "must be a whole number, such as 1250 for $12.50")
         return numbers
 
     def _parse_extra(self, name: str) -> pl.Series:

@@ -16,13 +16,22 @@ class AuditTest:
 
 
 AUDIT_TESTS = (
-    AuditTest("pay:courier", "Personalised pay", "%", "standard deviation between couriers in pay for similar offers"),
-    AuditTest("pay:acceptance_rate", "Pay by acceptance", "%", "difference in pay for couriers who accept more often"),
+    AuditTest(
+        "pay:courier",
+        "Personalised pay",
+        "%",
+        "variation in pay between couriers for similar offers (standard deviation)",
+    ),
+    AuditTest(
+        "pay:acceptance_rate", "Pay by acceptance rate", "%", "difference in pay for couriers who accept more often"
+    ),
     AuditTest("pay:just_declined", "Pay after a decline", "%", "difference in pay in the 3 min after a decline"),
     AuditTest("pay:decline_streak", "Pay after two declines", "%", "difference in pay after two declines in a row"),
-    AuditTest("pay:attempt", "Pay for repeat offers", "%", "difference in pay for a job that was offered before"),
+    AuditTest("pay:attempt", "Pay for repeat offers", "%", "difference in pay when a job is offered again"),
     AuditTest("pay:rating", "Pay by rating", "%", "difference in pay for better-rated couriers"),
-    AuditTest("offers:acceptance_rate", "Offers by acceptance", "s", "head start for couriers who accept more often"),
+    AuditTest(
+        "offers:acceptance_rate", "Offers by acceptance rate", "s", "head start for couriers who accept more often"
+    ),
     AuditTest("offers:just_declined", "Offers after a decline", "s", "head start in the 3 min after a decline"),
     AuditTest("offers:decline_streak", "Offers after two declines", "s", "head start after two declines in a row"),
     AuditTest("offers:rating", "Offers by rating", "s", "head start for better-rated couriers"),

@@ -60,14 +60,14 @@ ALERT_COLUMNS = {"alertname": "Alert", "severity": "Severity", "market": "Market
 VERDICTS = {
     str(AUDIT_VERDICT_FOUND): ValueMappingResult("Found", BAD),
     str(AUDIT_VERDICT_NOT_FOUND): ValueMappingResult("Not found", NEUTRAL),
-    str(AUDIT_VERDICT_TOO_LITTLE_DATA): ValueMappingResult("Too little data", NEUTRAL),
+    str(AUDIT_VERDICT_TOO_LITTLE_DATA): ValueMappingResult("Not enough data", NEUTRAL),
 }
 AUDIT_AGE = number(
     "Audit age",
     "Time since the last audit, which covers seven days of offers. It shows differences, not their causes.",
     Unit.SECONDS,
     current("gig_audit_age_seconds"),
-    empty="No audit result yet. An operator can get one by running `gig audit`.",
+    empty="No audit results yet. An operator can run `gig audit` to generate them.",
 )
 
 AnyPanel = stat.Panel | timeseries.Panel | table.Panel

@@ -24,7 +24,7 @@ LOG_AGAIN_AFTER_S = 300.0
 
 
 class Loop(StrEnum):
-    """The part of the worker that failed. The values are used as labels on the ``gig_set_aside_total`` metric."""
+    """The part of the worker that failed. The values are used as labels on the ``gig_skipped_errors_total`` metric."""
 
     ROUND = "round"
     DUE = "due"

@@ -291,7 +291,7 @@ FAMILIES = (
     ),
     _Family(
         CounterMetricFamily,
-        "gig_set_aside",
+        "gig_skipped_errors",
         "Unexpected errors that caused the market to skip an item or step, by loop",
         lambda market: market.host.failures.counts,
         "loop",

@@ -61,11 +61,11 @@ async def test_a_courier_gets_advice_with_its_reason_and_erasure_removes_the_nam
     market, rider, courier, operator
 ) -> None:
     await courier.go_online((40.78, -73.96))
-    assert "too few jobs" in (await courier.advice()).text
+    assert "haven't been enough jobs" in (await courier.advice()).text
     for _ in range(10):
         await rider.place(ride(HERE, THERE))
     response = await courier.advice()
-    assert "jobs an hour, and fewer than 5 other couriers" in response.text
+    assert "jobs an hour in that area. Fewer than 5 other couriers" in response.text
     assert await courier.advice() == response
     assert any(["advised" in entry.sentence async for entry in operator.history_of_courier("bo")])
     await courier.go_offline()

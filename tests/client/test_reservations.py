@@ -141,7 +141,7 @@ async def test_a_ride_goes_to_somebody_else_in_time_if_its_driver_does_not_confi
     await next_of(events, ConfirmationRequest)
     await until_pickup(market, job, 40 * MINUTE)
     notice = await next_of(events, Notice)
-    assert "because you did not confirm it in time. This has no other consequence for you." in notice.text
+    assert "because you didn't confirm it in time. This doesn't affect you in any other way." in notice.text
 
     offers = cy.events()
     await cy.go_online(HERE)

@@ -95,7 +95,7 @@ class PushService:
             _SUBSCRIBE_HERE, {"endpoint": one.endpoint, "keys": {"p256dh": one.p256dh, "auth": one.auth}}
         )
         await page.get_by_role("button", name="Turn on alerts").click()
-        await page.get_by_role("button", name="Test the alert").wait_for()
+        await page.get_by_role("button", name="Test alerts").wait_for()
         self.server_key = bytes(await page.evaluate("serverKey"))
 
 

@@ -17,41 +17,43 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 _ACTIONS = require_exhaustive(
     {
         transparency_pb.INTERVENTION_KIND_CANCEL_JOB: N_("{operator} cancelled the job."),
-        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: N_("{operator} sent a notice."),
+        transparency_pb.INTERVENTION_KIND_SEND_NOTICE: N_("{operator} sent a message."),
         transparency_pb.INTERVENTION_KIND_ASSIGN_JOB: N_("{operator} assigned the job."),
-        transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("{operator} took the job from its courier."),
-        transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: N_("{operator} moved the job to another courier."),
+        transparency_pb.INTERVENTION_KIND_UNASSIGN_JOB: N_("{operator} unassigned the job."),
+        transparency_pb.INTERVENTION_KIND_REASSIGN_JOB: N_("{operator} reassigned the job to another courier."),
         transparency_pb.INTERVENTION_KIND_RETRY_MATCHING: N_("{operator} restarted matching for the job."),
         transparency_pb.INTERVENTION_KIND_CHANGE_STOP: N_("{operator} corrected a stop."),
         transparency_pb.INTERVENTION_KIND_EDIT_JOB: N_("{operator} edited the job."),
         transparency_pb.INTERVENTION_KIND_END_SHIFT: N_("{operator} ended the shift."),
-        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: N_("{operator} recorded the job as completed."),
-        transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("{operator} accepted a late report."),
-        transparency_pb.INTERVENTION_KIND_REFUSE_REPORT: N_("{operator} refused a late report."),
-        transparency_pb.INTERVENTION_KIND_RECORD_STEP: N_("{operator} recorded a step of the job."),
-        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: N_("{operator} placed the expired job again."),
+        transparency_pb.INTERVENTION_KIND_COMPLETE_JOB: N_("{operator} marked the job as completed."),
+        transparency_pb.INTERVENTION_KIND_ACCEPT_REPORT: N_("{operator} accepted a delayed report."),
+        transparency_pb.INTERVENTION_KIND_REFUSE_REPORT: N_("{operator} rejected a delayed report."),
+        transparency_pb.INTERVENTION_KIND_RECORD_STEP: N_("{operator} recorded progress on the job."),
+        transparency_pb.INTERVENTION_KIND_REQUEUE_JOB: N_("{operator} put the expired job back in the queue."),
         transparency_pb.INTERVENTION_KIND_HAND_OVER_ROUTE: N_("{operator} gave the route to another courier."),
         transparency_pb.INTERVENTION_KIND_MARK_RESOLVED: N_("{operator} marked a problem as resolved."),
-        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("{operator} arranged a handover of the job."),
+        transparency_pb.INTERVENTION_KIND_HAND_OVER_JOB: N_("{operator} arranged a handover."),
         transparency_pb.INTERVENTION_KIND_ADJUST_PAY: N_("{operator} adjusted the pay."),
         transparency_pb.INTERVENTION_KIND_CORRECT_SHIFT: N_("{operator} corrected the timesheet."),
-        transparency_pb.INTERVENTION_KIND_REFUND: N_("{operator} gave a refund."),
-        transparency_pb.INTERVENTION_KIND_CORRECT_CASH: N_("{operator} corrected the cash."),
+        transparency_pb.INTERVENTION_KIND_REFUND: N_("{operator} issued a refund."),
+        transparency_pb.INTERVENTION_KIND_CORRECT_CASH: N_("{operator} corrected the cash amount."),
         transparency_pb.INTERVENTION_KIND_CORRECT_FARE: N_("{operator} corrected the fare."),
         transparency_pb.INTERVENTION_KIND_ADD_CHARGE: N_("{operator} added a charge."),
-        transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_("{operator} took back the delivery."),
-        transparency_pb.INTERVENTION_KIND_ADMIT_COURIER: N_("{operator} admitted the courier."),
-        transparency_pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_("{operator} asked for a review of the admission."),
+        transparency_pb.INTERVENTION_KIND_TAKE_BACK_DELIVERY: N_("{operator} marked the job as not delivered."),
+        transparency_pb.INTERVENTION_KIND_ADMIT_COURIER: N_("{operator} approved the courier."),
+        transparency_pb.INTERVENTION_KIND_SUSPEND_ADMISSION: N_(
+            "{operator} asked for the courier's approval to be reviewed."
+        ),
         transparency_pb.INTERVENTION_KIND_PAUSE_INTAKE: N_("{operator} paused new jobs in a zone."),
-        transparency_pb.INTERVENTION_KIND_RESUME_INTAKE: N_("{operator} ended the pause of a zone."),
+        transparency_pb.INTERVENTION_KIND_RESUME_INTAKE: N_("{operator} reopened a zone to new jobs."),
         transparency_pb.INTERVENTION_KIND_SETTLE_ACCOUNT: N_("{operator} recorded a payment."),
-        transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("{operator} wrote a balance off."),
-        transparency_pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("{operator} netted two accounts."),
+        transparency_pb.INTERVENTION_KIND_RELEASE_ACCOUNT: N_("{operator} wrote off a balance."),
+        transparency_pb.INTERVENTION_KIND_NET_ACCOUNTS: N_("{operator} offset one account balance against another."),
         transparency_pb.INTERVENTION_KIND_REVERSE_ENTRY: N_("{operator} reversed an entry."),
-        transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("{operator} set the limits of a client."),
-        transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("{operator} set the tariff of a client."),
-        transparency_pb.INTERVENTION_KIND_PIN_SERIES: N_("{operator} pinned a series of jobs to the courier."),
-        transparency_pb.INTERVENTION_KIND_UNPIN_SERIES: N_("{operator} took a series of jobs from the courier."),
+        transparency_pb.INTERVENTION_KIND_SET_CLIENT_LIMITS: N_("{operator} set a client's limits."),
+        transparency_pb.INTERVENTION_KIND_SET_CLIENT_TARIFF: N_("{operator} set a client's tariff."),
+        transparency_pb.INTERVENTION_KIND_PIN_SERIES: N_("{operator} reserved a series of jobs for the courier."),
+        transparency_pb.INTERVENTION_KIND_UNPIN_SERIES: N_("{operator} removed the courier from a series of jobs."),
     },
     get_enum_numbers(transparency_pb.InterventionKind),
     "sentences about interventions",
@@ -79,13 +81,13 @@ def _describe_intervention(body: events_pb.OperatorActed, narrator: Narrator) ->
         messages = [N_("{operator} offered the job.")]
 
     if intervention.notice:
-        messages.append(N_("Notice to {courier}: “{notice}”"))
+        messages.append(N_("Message to {courier}: “{notice}”"))
     elif intervention.courier_id and intervention.job_ids and not body.postings.legs:
-        messages.append(N_("It concerns {courier}."))
+        messages.append(N_("This affects {courier}."))
     if intervention.evidence:
         messages.append(N_("The courier agreed: “{evidence}”."))
     if violations := narrator.describe_violations(intervention):
-        messages.append(N_("The operator accepted that: {violations}."))
+        messages.append(N_("The operator overrode these warnings: {violations}."))
 
     values = {
         "operator": body.operator_id,
@@ -101,7 +103,7 @@ def _describe_intervention(body: events_pb.OperatorActed, narrator: Narrator) ->
 
 
 _PLANNED = N_(
-    "A round planned a courier for the job. The offer follows when it is time to leave, unless the plan changes."
+    "A courier was lined up for the job. They'll get the offer when it's time to leave, unless the plan changes."
 )
 SENTENCES: dict[str, Describe] = require_known_keys(
     {
@@ -111,7 +113,7 @@ SENTENCES: dict[str, Describe] = require_known_keys(
         "job_expired": jobs.describe_expiry,
         "job_cancelled": jobs.describe_cancellation,
         "job_released": jobs.describe_release,
-        "matching_retried": describe_as(N_("Matching considers all couriers again for the job.")),
+        "matching_retried": describe_as(N_("All couriers are being considered for the job again.")),
         "ready_reported": jobs.describe_ready_report,
         "stop_changed": jobs.describe_stop_change,
         "change_quoted": jobs.describe_change_quote,
@@ -122,7 +124,7 @@ SENTENCES: dict[str, Describe] = require_known_keys(
         "courier_arrived": describe_as(N_("{courier} arrived at the pickup.")),
         "stop_reported": jobs.describe_stop_report,
         "stop_chosen": describe_as(N_("{courier} changed the order of their stops.")),
-        "job_picked_up": describe_as(N_("{courier} made the pickup.")),
+        "job_picked_up": describe_as(N_("{courier} completed the pickup.")),
         "job_completed": jobs.describe_completion,
         "goods_kept": jobs.describe_keeping,
         "proof_added": jobs.describe_proof,
@@ -152,9 +154,9 @@ SENTENCES: dict[str, Describe] = require_known_keys(
         "courier_admitted": people.describe_admission,
         "documents_expiring": people.describe_expiring_documents,
         "contact_lost": people.describe_lost_contact,
-        "contact_regained": describe_as(N_("The market is in contact with the phone of {courier} again.")),
+        "contact_regained": describe_as(N_("{courier}'s phone reconnected.")),
         "courier_online": people.describe_shift_start,
-        "shift_revised": describe_as(N_("A late report of {courier} changed the end of their last shift.")),
+        "shift_revised": describe_as(N_("A delayed report changed the end time of {courier}'s last shift.")),
         "courier_break_set": people.describe_break,
         "courier_closing": people.describe_shift_closing,
         "courier_offline": people.describe_shift_end,

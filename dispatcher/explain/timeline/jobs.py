@@ -37,21 +37,21 @@ from gig.v1 import types_pb2 as types_pb
 _ANSWERS = {
     courier_pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} accepted the offer."),
     courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} declined the offer."),
-    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} did not answer the offer in time."),
-    courier_pb.OFFER_OUTCOME_TAKEN: N_("{courier} was offered the job too, and another courier accepted first."),
+    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't respond to the offer in time."),
+    courier_pb.OFFER_OUTCOME_TAKEN: N_("{courier} was also offered the job, but another courier accepted first."),
 }
 _SECOND_ATTEMPT = job_pb.FOLLOW_UP_KIND_SECOND_ATTEMPT
 _RETURN = job_pb.FOLLOW_UP_KIND_RETURN
 # Keyed by the follow-up to a failed stop and the actor who chose it.
 _FOLLOW_UPS = {
-    (_SECOND_ATTEMPT, job_pb.ACTOR_RULE): N_("Nobody was at a door, so the courier makes a second attempt."),
+    (_SECOND_ATTEMPT, job_pb.ACTOR_RULE): N_("Nobody answered the door, so the courier will try again."),
     (_SECOND_ATTEMPT, job_pb.ACTOR_COURIER): N_("{courier} chose to make a second attempt."),
     (_SECOND_ATTEMPT, job_pb.ACTOR_OPERATOR): N_("An operator arranged a second attempt."),
     (_SECOND_ATTEMPT, job_pb.ACTOR_CLIENT): N_("The client asked for a second attempt."),
-    (_RETURN, job_pb.ACTOR_CLIENT): N_("The client asked for the return of the goods."),
-    (_RETURN, job_pb.ACTOR_RULE): N_("The goods could not be delivered, so they return."),
+    (_RETURN, job_pb.ACTOR_CLIENT): N_("The client asked for the goods to be returned."),
+    (_RETURN, job_pb.ACTOR_RULE): N_("The goods couldn't be delivered and will be returned."),
     (_RETURN, job_pb.ACTOR_COURIER): N_("{courier} chose to return the goods."),
-    (_RETURN, job_pb.ACTOR_OPERATOR): N_("An operator arranged the return of the goods."),
+    (_RETURN, job_pb.ACTOR_OPERATOR): N_("An operator arranged for the goods to be returned."),
 }
 
 
@@ -83,7 +83,7 @@ def describe_payments(postings: types_pb.Postings, narrator: Narrator) -> str:
         line = narrator.gettext(get_line_name(transfer.line))
         kind = f"{line} {transfer.rule}".rstrip()
 
-        message = N_("The balance of {who} changes by {amount}: {kind}.")
+        message = N_("{who}'s balance changed by {amount} ({kind}).")
         texts.append(narrator.gettext(message, who=who, amount=difference, kind=kind))
         texts.append(narrator.gettext(ACCOUNTS[transfer.account]))
 
@@ -94,7 +94,10 @@ def describe_top_up(line: types_pb.PriceLine, currency: str, narrator: Narrator)
     """Describe a top-up to the pay floor, or return an empty string if it is zero."""
     if not line.minor_units:
         return ""
-    return narrator.gettext("The pay floor adds {amount}.", amount=narrator.format_money(line.minor_units, currency))
+    return narrator.gettext(
+        "Pay was topped up by {amount} to meet the guaranteed minimum.",
+        amount=narrator.format_money(line.minor_units, currency),
+    )
 
 
 # --- Jobs
@@ -107,7 +110,7 @@ def describe_reason(reason: str, narrator: Narrator) -> str:
 
 def describe_quote(body: events_pb.JobQuoted, narrator: Narrator) -> str:
     job = body.job
-    message = N_("{client} asked for the price of {trip}: {fare}.")
+    message = N_("{client} was quoted {fare} for {trip}.")
     return join_sentences(
         narrator.gettext(message, client=job.client_id, trip=_describe_trip(job, narrator), fare=job.fare.total),
         describe_trip_estimate(job.trip_source, narrator.language),
@@ -124,11 +127,11 @@ def _describe_arrival(job: job_pb.Job, narrator: Narrator) -> str:
     median_us = timestamp_us(arrival.median_time)
     late_us = timestamp_us(arrival.late_time)
     if early_us == late_us:
-        return narrator.gettext("The estimated arrival is {time}.", time=arrival.median_time)
+        return narrator.gettext("Estimated arrival: {time}.", time=arrival.median_time)
 
     return narrator.gettext(
-        "The estimated arrival is {time}, up to {earlier} earlier or {later} later. The market promises it by "
-        "{promise}, with a probability of {share}.",
+        "Estimated arrival: {time} (up to {earlier} earlier or {later} later). The chance of arriving by the "
+        "promised time, {promise}, is {share}.",
         time=arrival.median_time,
         earlier=format_duration(median_us - early_us),
         later=format_duration(late_us - median_us),
@@ -141,7 +144,7 @@ def describe_placement(body: events_pb.JobPlaced, narrator: Narrator) -> str:
     job = body.job
     message = N_("{client} ordered {trip} for {fare}.")
     if job.state == job_pb.JOB_STATE_SCHEDULED:
-        message = N_("{client} ordered {trip} for {fare}, for {time}.")
+        message = N_("{client} ordered {trip} for {fare}, scheduled for {time}.")
     trip = _describe_trip(job, narrator)
     texts = [
         narrator.gettext(
@@ -153,14 +156,14 @@ def describe_placement(body: events_pb.JobPlaced, narrator: Narrator) -> str:
         texts.append(narrator.gettext("The order was entered by {operator}.", operator=job.entered_by))
 
     if job.HasField("estimated_ready_time"):
-        message = N_("The market expects the goods to be ready at {time}.")
+        message = N_("The goods should be ready at {time}.")
         texts.append(narrator.gettext(message, time=job.estimated_ready_time))
 
     if job.HasField("promise_time") and job.promise_time != job.arrival.promise_time:
         if job.HasField("arrival"):
             texts.append(narrator.gettext("The client's deadline is {time}.", time=job.promise_time))
         else:
-            texts.append(narrator.gettext("The promised arrival is {time}.", time=job.promise_time))
+            texts.append(narrator.gettext("Promised arrival: {time}.", time=job.promise_time))
 
     return join_sentences(
         *texts, describe_trip_estimate(job.trip_source, narrator.language), _describe_arrival(job, narrator)
@@ -169,11 +172,11 @@ def describe_placement(body: events_pb.JobPlaced, narrator: Narrator) -> str:
 
 def describe_queueing(body: events_pb.JobQueued, narrator: Narrator) -> str:
     if body.HasField("job"):
-        return narrator.gettext("The expired job joined the queue again.")
+        return narrator.gettext("The expired job was put back in the queue.")
     if not body.HasField("expected_wait"):
-        return narrator.gettext("The job joined the queue.")
+        return narrator.gettext("The job was added to the queue.")
     return narrator.gettext(
-        "The job joined the queue early: a nearby courier may need {wait}.", wait=body.expected_wait
+        "The job was queued early because a nearby courier could take {wait} to arrive.", wait=body.expected_wait
     )
 
 
@@ -187,7 +190,7 @@ def describe_cancellation(body: events_pb.JobCancelled, narrator: Narrator) -> s
         job_pb.ACTOR_CLIENT: N_("The client cancelled the job."),
         job_pb.ACTOR_OPERATOR: N_("An operator cancelled the job."),
     }
-    message = messages.get(body.by, N_("A rule of the policy cancelled the job."))
+    message = messages.get(body.by, N_("The job was cancelled automatically under the policy."))
     return _describe_with_fault(message, body, narrator)
 
 
@@ -204,7 +207,7 @@ def describe_ready_report(body: events_pb.ReadyReported, narrator: Narrator) -> 
 def describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> str:
     job = body.job
     if body.gives_up and not body.follow_up:
-        sentence = narrator.gettext("{courier} cannot go on, and still has the goods.", courier=job.courier_id)
+        sentence = narrator.gettext("{courier} can't continue and still has the goods.", courier=job.courier_id)
         return join_sentences(sentence, describe_reason(job.stops[LAST].reason, narrator))
     if not body.stop_id and any(line.kind == types_pb.PRICE_LINE_KIND_METER for line in job.fare.lines):
         return narrator.gettext("The fare is now {fare}.", fare=job.fare.total)
@@ -227,9 +230,9 @@ def describe_stop_change(body: events_pb.StopChanged, narrator: Narrator) -> str
 
 def _describe_new_route(job: job_pb.Job, narrator: Narrator) -> str:
     if label := job.stops[LAST].place.label:
-        trip = narrator.gettext("The trip now leads to {place}", place=label)
+        trip = narrator.gettext("The trip now goes to {place}", place=label)
     else:
-        trip = narrator.gettext("The trip now has another route")
+        trip = narrator.gettext("The trip now takes a different route")
     trip = _add_stop_count(trip, job, narrator)
 
     distance = narrator.format_distance(job.trip_distance_metres)
@@ -240,13 +243,13 @@ def _describe_new_route(job: job_pb.Job, narrator: Narrator) -> str:
 
 def describe_change_quote(body: events_pb.ChangeQuoted, narrator: Narrator) -> str:
     change = body.change
-    message = N_("{client} asked for the price of a change: {after} instead of {before}.")
+    message = N_("{client} got a quote for a change, which would take the fare from {before} to {after}.")
     if change.by_operator:
-        message = N_("An operator asked for the price of a change: {after} instead of {before}.")
+        message = N_("An operator got a quote for a change, which would take the fare from {before} to {after}.")
     if change.after.fare.total.minor_units == change.before.fare.total.minor_units:
-        message = N_("{client} asked for the price of a change: it stays {after}.")
+        message = N_("{client} got a quote for a change, which would leave the fare at {after}.")
         if change.by_operator:
-            message = N_("An operator asked for the price of a change: it stays {after}.")
+            message = N_("An operator got a quote for a change, which would leave the fare at {after}.")
     sentence = narrator.gettext(
         message, client=body.client_id, after=change.after.fare.total, before=change.before.fare.total
     )
@@ -254,14 +257,14 @@ def describe_change_quote(body: events_pb.ChangeQuoted, narrator: Narrator) -> s
     obstacles = "; ".join(change.obstacles)
     if not obstacles:
         return sentence
-    return join_sentences(sentence, narrator.gettext("It is not possible: {obstacles}.", obstacles=obstacles))
+    return join_sentences(sentence, narrator.gettext("This change isn't possible: {obstacles}.", obstacles=obstacles))
 
 
 def describe_accepted_change(body: events_pb.ChangeAccepted, narrator: Narrator) -> str:
     change = body.change
     message = N_("{client} changed the job.")
     if change.state == job_pb.JOB_CHANGE_STATE_ASKED:
-        message = N_("{client} wants to change the job, and {courier} can answer until {time}.")
+        message = N_("{client} asked to change the job, and {courier} has until {time} to respond.")
     return narrator.gettext(message, client=body.client_id, courier=change.courier_id, time=change.expire_time)
 
 
@@ -270,11 +273,11 @@ def describe_change_answer(body: events_pb.ChangeAnswered, narrator: Narrator) -
     messages = {
         job_pb.JOB_CHANGE_STATE_MADE: N_("{courier} agreed to the change."),
         job_pb.JOB_CHANGE_STATE_DECLINED: N_("{courier} declined the change."),
-        job_pb.JOB_CHANGE_STATE_TIMED_OUT: N_("{courier} did not answer the change in time."),
+        job_pb.JOB_CHANGE_STATE_TIMED_OUT: N_("{courier} didn't respond to the change request in time."),
     }
-    message = messages.get(change.state, N_("The change became impossible."))
+    message = messages.get(change.state, N_("The change was no longer possible."))
     if change.by_driver:
-        message = N_("{courier} priced the ride again at its end.")
+        message = N_("{courier} updated the fare at the end of the ride.")
 
     reason = "" if change.state == job_pb.JOB_CHANGE_STATE_TIMED_OUT else change.reason
     return join_sentences(narrator.gettext(message, courier=change.courier_id), describe_reason(reason, narrator))
@@ -288,7 +291,7 @@ def describe_release(body: events_pb.JobReleased, narrator: Narrator) -> str:
 
 
 def describe_handover(body: events_pb.JobHandedOver, narrator: Narrator) -> str:
-    message = N_("{courier} hands the job over after {distance}.")
+    message = N_("{courier} is handing over the job after {distance}.")
     sentence = narrator.gettext(
         message, courier=body.courier_id, distance=narrator.format_distance(body.distance_metres)
     )
@@ -301,8 +304,8 @@ def describe_failure(body: events_pb.JobFailed, narrator: Narrator) -> str:
         return join_sentences(sentence, describe_payments(body.postings, narrator))
 
     messages = {
-        job_pb.ACTOR_RULE: N_("The market ended the job after losing contact with {courier}."),
-        job_pb.ACTOR_OPERATOR: N_("an operator ended the job after the pickup."),
+        job_pb.ACTOR_RULE: N_("The system ended the job after losing contact with {courier}."),
+        job_pb.ACTOR_OPERATOR: N_("An operator ended the job after the pickup."),
     }
     message = messages.get(body.by, N_("{courier} reported that the job failed after the pickup."))
     return _describe_with_fault(message, body, narrator)
@@ -312,9 +315,11 @@ def describe_stop_report(body: events_pb.StopReported, narrator: Narrator) -> st
     stop = sentences.name_stop(body.purpose, body.stop, narrator.language)
     if body.step == courier_pb.PROGRESS_STEP_FAILED:
         if body.nobody_there:
-            sentence = narrator.gettext("{courier} found nobody at {stop}.", courier=body.courier_id, stop=stop)
+            sentence = narrator.gettext(
+                "Nobody was there when {courier} reached {stop}.", courier=body.courier_id, stop=stop
+            )
         else:
-            sentence = narrator.gettext("{courier} could not serve {stop}.", courier=body.courier_id, stop=stop)
+            sentence = narrator.gettext("{courier} couldn't complete {stop}.", courier=body.courier_id, stop=stop)
         return join_sentences(sentence, describe_reason(body.reason, narrator))
 
     messages = {
@@ -335,16 +340,16 @@ def describe_completion(body: events_pb.JobCompleted, narrator: Narrator) -> str
 
 def describe_keeping(body: events_pb.GoodsKept, narrator: Narrator) -> str:
     messages = {
-        job_pb.GOODS_KEEPER_COURIER: N_("{courier} keeps the goods of job {job} until the next shift."),
-        job_pb.GOODS_KEEPER_DEPOT: N_("{courier} left the goods of job {job} at the depot."),
+        job_pb.GOODS_KEEPER_COURIER: N_("{courier} is keeping the goods for job {job} until their next shift."),
+        job_pb.GOODS_KEEPER_DEPOT: N_("{courier} left the goods for job {job} at the depot."),
     }
-    message = messages.get(body.keeper, N_("{courier} is en route again with the goods of job {job}."))
+    message = messages.get(body.keeper, N_("{courier} is back on the road with the goods for job {job}."))
     return narrator.gettext(message, courier=body.courier_id, job=body.job_id)
 
 
 def describe_proof(body: events_pb.ProofAdded, narrator: Narrator) -> str:
     if not body.HasField("proof"):
-        return narrator.gettext("{courier} added a proof, deleted since then.", courier=body.courier_id)
+        return narrator.gettext("{courier} added proof of delivery, which was later deleted.", courier=body.courier_id)
 
     kind = narrator.format_choice(job_pb.ProofKind, body.proof.kind)
     return narrator.gettext("{courier} added a {kind}.", courier=body.courier_id, kind=kind)
@@ -363,39 +368,41 @@ def describe_tip(body: events_pb.TipAdded, narrator: Narrator) -> str:
 
 def describe_refund(body: events_pb.JobRefunded, narrator: Narrator) -> str:
     total = narrator.format_money(body.job.money.refunded_minor_units, body.job.fare.total.currency_code)
-    return narrator.gettext("The refunds of the job add up to {amount}.", amount=total)
+    return narrator.gettext("Refunds for this job total {amount}.", amount=total)
 
 
 def describe_correction(body: events_pb.JobCorrected | events_pb.LostJobCompleted, narrator: Narrator) -> str:
     job = body.job
     totals = narrator.gettext(
-        N_("After the correction, the fare is {fare}, the pay is {pay}, and the cash is {cash}.")
+        N_("After the correction, the fare is {fare}, courier pay is {pay} and cash collected is {cash}.")
         if job.money.pay_minor_units
-        else N_("After the correction, the fare is {fare}, and the cash is {cash}."),
+        else N_("After the correction, the fare is {fare} and cash collected is {cash}."),
         fare=narrator.format_money(job.money.fare_minor_units),
         pay=narrator.format_money(job.money.pay_minor_units),
         cash=narrator.format_money(sum(stop.cash_taken.minor_units for stop in job.stops)),
     )
     if not job.HasField("replaced_by"):
         return totals
-    return join_sentences(totals, narrator.gettext("Job #{number} delivers the goods.", number=job.replaced_by.number))
+    return join_sentences(
+        totals, narrator.gettext("The delivery was rebooked as job #{number}.", number=job.replaced_by.number)
+    )
 
 
 def describe_late_completion(body: events_pb.LostJobCompleted, narrator: Narrator) -> str:
-    message = N_("The work that {courier} reported late now counts.")
+    message = N_("The work in {courier}'s delayed report was accepted.")
     sentence = narrator.gettext(message, courier=body.courier_id or body.job.courier_id)
     return join_sentences(sentence, describe_reports(body.reports, narrator))
 
 
 def describe_late_report(body: events_pb.WorkReportedLate, narrator: Narrator) -> str:
-    sentence = narrator.gettext("A late report waits for an operator.")
+    sentence = narrator.gettext("An operator needs to review a delayed report.")
     return join_sentences(sentence, describe_reports(body.reports, narrator), describe_reason(body.reason, narrator))
 
 
 def describe_cash_report(body: events_pb.CashReported, narrator: Narrator) -> str:
     sentence = describe_cash_taken(body.report, narrator)
     if not sentence:
-        sentence = narrator.gettext("Cash taken: {taken}.", taken=narrator.format_money(0))
+        sentence = narrator.gettext("Cash collected: {taken}.", taken=narrator.format_money(0))
     return join_sentences(describe_payments(body.postings, narrator), sentence)
 
 
@@ -406,7 +413,9 @@ def describe_reports(stop_reports: Iterable[events_pb.StopReport], narrator: Nar
         purpose = {PICKUP_ID: PICKUP, DROPOFF_ID: DROPOFF}.get(report.stop, BETWEEN)
         step = events_pb.StopReported(courier_id=report.courier_id, stop=report.stop, purpose=purpose, step=report.step)
         if report.ends_here:
-            texts.append(narrator.gettext("{courier} ended the ride at another place.", courier=report.courier_id))
+            texts.append(
+                narrator.gettext("{courier} ended the ride at a different location.", courier=report.courier_id)
+            )
         if report.HasField("meter_minor_units"):
             meter = narrator.format_money(report.meter_minor_units)
             texts.append(narrator.gettext("The taximeter showed {amount}.", amount=meter))
@@ -432,16 +441,16 @@ def describe_cash_taken(report: events_pb.StopReport, narrator: Narrator) -> str
     if cash.tip_minor_units:
         return narrator.gettext("Paid in the car: {taken} for a fare of {due}.", taken=taken, due=due)
     if taken != due:
-        sentence = narrator.gettext("Cash taken: {taken} instead of {due}.", taken=taken, due=due)
+        sentence = narrator.gettext("Cash collected: {taken} instead of {due}.", taken=taken, due=due)
         return join_sentences(sentence, describe_reason(cash.reason, narrator))
     if cash.minor_units:
-        return narrator.gettext("Cash taken: {taken}.", taken=taken)
+        return narrator.gettext("Cash collected: {taken}.", taken=taken)
     return ""
 
 
 def describe_flagged_progress(body: events_pb.ProgressFlagged, narrator: Narrator) -> str:
     sentence = describe_flag(body.flag, narrator.language, narrator.name_job(body.flag.job_id))
-    return join_sentences(sentence, narrator.gettext("A human reviews the report."))
+    return join_sentences(sentence, narrator.gettext("A reviewer will check the report."))
 
 
 def _describe_trip(job: job_pb.Job, narrator: Narrator) -> str:
@@ -489,47 +498,47 @@ def _describe_with_fault(
 _CONFIRMATIONS = {
     courier_pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} confirmed the job."),
     courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} handed the job back."),
-    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} did not confirm the job in time."),
+    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't confirm the job in time."),
 }
 
 
 def describe_offer(body: events_pb.OfferMade, narrator: Narrator) -> str:
     offer = body.offer
     if offer.assigned:  # the courier is paid by the hour
-        message = N_("The job was assigned to {courier}, {away} from the pickup: {why}.")
+        message = N_("The job was assigned to {courier}, who was {away} from the pickup.")
     elif not offer.pay.minor_units:
-        message = N_("{courier} got the job, {away} from the pickup: {why}.")
+        message = N_("The job went to {courier}, who was {away} from the pickup.")
     elif offer.intervention_decision_id:  # the intervention's entry shows whether the courier has already agreed
-        message = N_("{courier} was chosen by an operator, for {pay} and {away} from the pickup.")
+        message = N_("{courier}, {away} from the pickup, was selected to do the job for {pay}.")
     elif len(offer.jobs) > 1:
-        message = N_("{courier} got an offer of {count} jobs for {pay}, {away} from the pickup: {why}.")
+        message = N_("{courier}, {away} from the pickup, got an offer of {pay} for {count} jobs.")
     else:
-        message = N_("{courier} got an offer for {pay}, {away} from the pickup: {why}.")
+        message = N_("{courier}, {away} from the pickup, got an offer of {pay}.")
 
     count = offer.wave_size or offer.reason.couriers_eligible
     if offer.wave_size:
-        why = N_("one of {count} couriers who got it at once")
+        why = N_("The job was offered to {count} couriers at once.")
     elif offer.intervention_decision_id:
-        why = N_("chosen by an operator")
+        why = N_("This courier was chosen by an operator.")
     elif offer.reservation_offer_id:
-        why = N_("the courier had reserved the job")
+        why = N_("The courier had reserved the job.")
     elif offer.HasField("first_accept_time"):
-        why = N_("the courier had lost the job while the phone was silent, and has reported work on it")
+        why = N_("The courier lost the job while their phone was unreachable, but later reported working on it.")
     elif sentences.was_only_candidate(offer.reason):
-        why = N_("the only courier who could take it")
+        why = N_("This was the only courier who could take it.")
     elif offer.reason.matcher:
-        why = N_("chosen by the matcher {matcher} from {count} couriers who were compared")
+        why = N_("The {matcher} algorithm compared {count} couriers and chose this one.")
     else:
-        why = N_("chosen from {count} couriers who were compared")
-    why = narrator.gettext(why, count=count, matcher=offer.reason.matcher)
+        why = N_("The system compared {count} couriers and chose this one.")
 
     away = offer.pickup_duration
-    return narrator.gettext(message, courier=offer.courier_id, count=len(offer.jobs), pay=offer.pay, away=away, why=why)
+    gist = narrator.gettext(message, courier=offer.courier_id, count=len(offer.jobs), pay=offer.pay, away=away)
+    return join_sentences(gist, narrator.gettext(why, count=count, matcher=offer.reason.matcher))
 
 
 def describe_offer_answer(body: events_pb.OfferAnswered, narrator: Narrator) -> str:
     if body.why.code == types_pb.REASON_CODE_AGREED_WITH_OPERATOR:
-        return narrator.gettext("{courier} has the job, as agreed with the operator.", courier=body.courier_id)
+        return narrator.gettext("{courier} took the job, as agreed with the operator.", courier=body.courier_id)
 
     messages = _CONFIRMATIONS if body.assigned else _ANSWERS
     return describe_offer_end(messages.get(body.outcome), body, narrator)

@@ -31,7 +31,7 @@ def describe_rating(body: events_pb.JobRated, narrator: Narrator) -> str:
         rater = narrator.name_person(rating.rater_id, Role.COURIER)
         other = narrator.name_person(rating.rated_id, Role.CLIENT)
 
-    message = N_("{rater} rated {other} with {stars} of 5 stars.")
+    message = N_("{rater} rated {other} {stars} out of 5.")
     sentences = [narrator.gettext(message, rater=rater, other=other, stars=rating.stars)]
     if rating.comment:
         sentences.append(narrator.gettext("Comment: “{comment}”", comment=rating.comment))
@@ -41,9 +41,9 @@ def describe_rating(body: events_pb.JobRated, narrator: Narrator) -> str:
 
 
 def describe_revised_rating(body: events_pb.RatingRevised, narrator: Narrator) -> str:
-    message = N_("A rating counts, as decided by {people}.")
+    message = N_("A rating was reviewed by {people} and will count.")
     if body.rating.cause:  # the rating is excluded
-        message = N_("A rating does not count, as decided by {people}.")
+        message = N_("A rating was reviewed by {people} and won't count.")
 
     sentence = narrator.gettext(message, people=narrator.name_people(body.decided_by_ids))
     return join_sentences(sentence, describe_reason(body.reason, narrator))
@@ -51,7 +51,7 @@ def describe_revised_rating(body: events_pb.RatingRevised, narrator: Narrator) -
 
 def describe_new_review(body: events_pb.ReviewOpened, narrator: Narrator) -> str:
     review = body.review
-    message = N_("A review began ({kind}). {person} gets an answer by {time}. Statement: “{text}”")
+    message = N_("A review was opened ({kind}). {person} will get a reply by {time}. Statement: “{text}”")
     kind = narrator.gettext(describe_review_kind(review))
     return narrator.gettext(
         message, kind=kind, person=review.subject_id, time=review.answer_by_time, text=review.statement
@@ -61,17 +61,15 @@ def describe_new_review(body: events_pb.ReviewOpened, narrator: Narrator) -> str
 def describe_statement(body: events_pb.ReviewStatementAdded, narrator: Narrator) -> str:
     # Only statements generated from a flagged report have ``party_ids``. The flag's own entry already shows the text.
     if body.party_ids:
-        return narrator.gettext(
-            "The market added a flagged report of {person} to an open review.", person=body.person_id
-        )
+        return narrator.gettext("A flagged report from {person} was added to an open review.", person=body.person_id)
     return narrator.gettext(
-        "A review got a statement from {person}: “{text}”", person=body.person_id, text=body.statement
+        "A statement from {person} was added to a review: “{text}”", person=body.person_id, text=body.statement
     )
 
 
 def describe_review_decision(body: events_pb.ReviewDecided, narrator: Narrator) -> str:
     review = body.review
-    message = N_("A review was decided by {people}: {outcome}. Answer: “{text}”")
+    message = N_("A review was closed by {people} ({outcome}). Reply: “{text}”")
     reviewers = narrator.name_people(opinion.reviewer_id for opinion in review.opinions)
     outcome = narrator.format_choice(transparency_pb.ReviewOutcome, review.outcome)
     return narrator.gettext(message, people=reviewers, outcome=outcome, text=review.answer)
@@ -79,9 +77,9 @@ def describe_review_decision(body: events_pb.ReviewDecided, narrator: Narrator) 
 
 def describe_standing_change(body: events_pb.StandingChanged, narrator: Narrator) -> str:
     change = body.change
-    message = N_("The account of {person} changed from {before} to {after}.")
+    message = N_("The account status for {person} changed from {before} to {after}.")
     if change.before == change.after:
-        message = N_("The status of the account of {person} stays the same: {after}.")
+        message = N_("The account status for {person} is unchanged ({after}).")
 
     before = narrator.gettext(get_level_name(change.before))
     after = narrator.gettext(get_level_name(change.after))
@@ -109,7 +107,7 @@ def describe_pair_block(body: events_pb.PairBlocked, narrator: Narrator) -> str:
 def describe_profile_change(body: events_pb.ProfileSet, narrator: Narrator) -> str:
     message = N_("{person} changed their profile.")
     if body.operator_id:
-        message = N_("{operator} changed the profile of {person}.")
+        message = N_("{operator} changed {person}'s profile.")
     return narrator.gettext(message, operator=body.operator_id, person=body.profile.person_id)
 
 
@@ -120,7 +118,7 @@ def describe_invitation(body: events_pb.PersonInvited, narrator: Narrator) -> st
 
 
 def describe_new_key(body: events_pb.KeyCreated, narrator: Narrator) -> str:
-    return narrator.gettext("{person} created a key for a program.", person=body.device.person_id)
+    return narrator.gettext("{person} created an API key.", person=body.device.person_id)
 
 
 def describe_sign_out(body: events_pb.SignedOut, narrator: Narrator) -> str:
@@ -136,20 +134,20 @@ def describe_sign_out(body: events_pb.SignedOut, narrator: Narrator) -> str:
 
 
 def describe_lost_contact(body: events_pb.ContactLost, narrator: Narrator) -> str:
-    message = N_("The market lost contact with the phone of {courier}, last heard at {time}.")
+    message = N_("{courier}'s phone stopped responding (last contact at {time}).")
     return narrator.gettext(message, courier=body.courier_id, time=body.last_heard_time)
 
 
 def describe_admission(body: events_pb.CourierAdmitted, narrator: Narrator) -> str:
     documents = ", ".join(format_document_kind(document.kind) for document in body.admission.documents)
-    sentence = narrator.gettext("{courier} was admitted.", courier=body.admission.courier_id)
+    sentence = narrator.gettext("{courier} was approved as a courier.", courier=body.admission.courier_id)
     if not documents:
         return sentence
-    return join_sentences(sentence, narrator.gettext("Checked documents: {documents}.", documents=documents))
+    return join_sentences(sentence, narrator.gettext("Documents checked: {documents}.", documents=documents))
 
 
 def describe_expiring_documents(body: events_pb.DocumentsExpiring, narrator: Narrator) -> str:
-    message = N_("{courier} got a notice of documents that expire: {documents}.")
+    message = N_("{courier} was reminded that these documents expire soon: {documents}.")
     documents = ", ".join(format_document_kind(document.kind) for document in body.documents)
     return narrator.gettext(message, courier=body.courier_id, documents=documents)
 
@@ -165,7 +163,9 @@ def describe_shift_start(body: events_pb.CourierOnline, narrator: Narrator) -> s
 
 
 def describe_shift_closing(body: events_pb.CourierClosing, narrator: Narrator) -> str:
-    sentence = narrator.gettext("{courier} goes offline after the last accepted job.", courier=body.courier_id)
+    sentence = narrator.gettext(
+        "{courier} will go offline after finishing their accepted jobs.", courier=body.courier_id
+    )
     return join_sentences(sentence, describe_reason(body.reason, narrator))
 
 
@@ -179,41 +179,41 @@ def describe_shift_end(body: events_pb.CourierOffline, narrator: Narrator) -> st
 
 
 def describe_break(body: events_pb.CourierBreakSet, narrator: Narrator) -> str:
-    message = N_("{courier} began a break.") if body.on_break else N_("{courier} ended a break.")
+    message = N_("{courier} started a break.") if body.on_break else N_("{courier} ended their break.")
     return narrator.gettext(message, courier=body.courier_id)
 
 
 def describe_destination(body: events_pb.CourierDestinationSet, narrator: Narrator) -> str:
     if body.HasField("destination"):
         return narrator.gettext("{courier} set a destination.", courier=body.courier_id)
-    return narrator.gettext("{courier} removed a destination.", courier=body.courier_id)
+    return narrator.gettext("{courier} cleared their destination.", courier=body.courier_id)
 
 
 def describe_queue_entry(body: events_pb.QueueJoined, narrator: Narrator) -> str:
     ahead = narrator.language.ngettext("{count} courier", "{count} couriers", body.rank)
-    message = N_("{courier} joined the queue of {zone}, with {couriers} ahead.")
+    message = N_("{courier} joined the {zone} queue with {couriers} ahead of them.")
     return narrator.gettext(message, courier=body.courier_id, zone=body.zone, couriers=ahead)
 
 
 def describe_queue_exit(body: events_pb.QueueLeft, narrator: Narrator) -> str:
-    sentence = narrator.gettext("{courier} left the queue of {zone}.", courier=body.courier_id, zone=body.zone)
+    sentence = narrator.gettext("{courier} left the {zone} queue.", courier=body.courier_id, zone=body.zone)
     return join_sentences(sentence, describe_reason(body.reason, narrator))
 
 
 def describe_nudge(body: events_pb.NudgeSent, narrator: Narrator) -> str:
     nudge = body.nudge
     if not is_advice(nudge):
-        message = N_("The market notified {courier} of a surge of {percent} %, {away} away.")
+        message = N_("{courier} was notified of a surge {away} away ({percent}% of the normal rate).")
         return narrator.gettext(
             message, courier=nudge.courier_id, percent=nudge.multiplier_percent, away=nudge.travel_duration
         )
 
-    message = N_("On request, the market advised {courier} to stay: {why}.")
+    message = N_("{courier} asked where to wait and was advised to stay put. {why}")
     if nudge.kind == courier_pb.NUDGE_KIND_MOVE:
-        message = N_("On request, the market advised {courier} to wait in an area {away} away: {why}.")
+        message = N_("{courier} asked where to wait and was advised to move to an area {away} away. {why}")
 
     why = narrator.gettext(
-        "it expects {jobs} jobs an hour for fewer than {count} other couriers",
+        "About {jobs} jobs an hour are expected there, with fewer than {count} other couriers waiting.",
         jobs=quantities.format_number(nudge.jobs_per_hour, narrator.language),
         count=nudge.fewer_couriers_than,
     )
@@ -222,17 +222,19 @@ def describe_nudge(body: events_pb.NudgeSent, narrator: Narrator) -> str:
 
 def describe_nudge_outcome(body: events_pb.NudgeClosed, narrator: Narrator) -> str:
     outcome = narrator.format_choice(courier_pb.NudgeOutcome, body.outcome)
-    return narrator.gettext("The nudge for {courier} ended: {outcome}.", courier=body.courier_id, outcome=outcome)
+    return narrator.gettext(
+        "Result of the suggestion sent to {courier}: {outcome}.", courier=body.courier_id, outcome=outcome
+    )
 
 
 def describe_settled_period(body: events_pb.PeriodSettled, narrator: Narrator) -> str:
     currency = body.postings.currency_code
     if currency:
-        message = N_("A pay period of {courier} ended, with {amount} earned.")
+        message = N_("{courier}'s pay period ended with earnings of {amount}.")
         earnings = narrator.format_money(body.earned_minor_units, currency)
         sentence = narrator.gettext(message, courier=body.courier_id, amount=earnings)
     else:
-        sentence = narrator.gettext("A pay period of {courier} ended.", courier=body.courier_id)
+        sentence = narrator.gettext("{courier}'s pay period ended.", courier=body.courier_id)
 
     return join_sentences(
         sentence, describe_top_up(body.top_up, currency, narrator), describe_payments(body.postings, narrator)

@@ -17,31 +17,33 @@ from gig.v1 import events_pb2 as events_pb
 _ANSWERS = {
     courier_pb.OFFER_OUTCOME_ACCEPTED: N_("{courier} reserved the job."),
     courier_pb.OFFER_OUTCOME_DECLINED: N_("{courier} declined to reserve the job."),
-    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} did not answer the offer to reserve the job."),
+    courier_pb.OFFER_OUTCOME_TIMED_OUT: N_("{courier} didn't respond to the reservation offer."),
 }
 _END_CAUSES = require_exhaustive(
     {
-        events_pb.RESERVATION_END_GIVEN_BACK: N_("the courier gave it back"),
-        events_pb.RESERVATION_END_NOT_CONFIRMED: N_("the courier did not confirm it in time"),
-        events_pb.RESERVATION_END_OFFLINE: N_("the courier went offline after confirming it"),
+        events_pb.RESERVATION_END_GIVEN_BACK: N_("the courier gave the job back"),
+        events_pb.RESERVATION_END_NOT_CONFIRMED: N_("the courier didn't confirm in time"),
+        events_pb.RESERVATION_END_OFFLINE: N_("the courier went offline after confirming"),
         events_pb.RESERVATION_END_TOO_FAR: N_("the courier would have been late"),
-        events_pb.RESERVATION_END_UNABLE: N_("the courier can no longer do it in this shift or with this vehicle"),
-        events_pb.RESERVATION_END_CANCELLED: N_("the courier no longer needs to do it, because it was cancelled"),
-        events_pb.RESERVATION_END_CHANGED: N_("the courier no longer has to do it, because it was changed"),
-        events_pb.RESERVATION_END_UNASSIGNED: N_("the courier was released from it by an operator"),
-        events_pb.RESERVATION_END_MAY_NOT_WORK: N_("the courier is restricted or not admitted"),
+        events_pb.RESERVATION_END_UNABLE: N_("the courier can no longer do the job on this shift or with this vehicle"),
+        events_pb.RESERVATION_END_CANCELLED: N_("the job was cancelled"),
+        events_pb.RESERVATION_END_CHANGED: N_("the job was changed"),
+        events_pb.RESERVATION_END_UNASSIGNED: N_("an operator unassigned the job"),
+        events_pb.RESERVATION_END_MAY_NOT_WORK: N_("the courier's account is restricted or not approved"),
     },
     get_enum_numbers(events_pb.ReservationEnd),
     "sentences about ended reservations",
 )
 _POSTPONEMENT_CAUSES = require_exhaustive(
     {
-        events_pb.POSTPONED_BECAUSE_NO_COURIER: N_("nobody could reserve the job"),
-        events_pb.POSTPONED_BECAUSE_COURIERS_NEAR: N_("a near courier is expected to need only {wait}"),
-        events_pb.POSTPONED_BECAUSE_TOO_EARLY: N_("the courier who has reserved the job needs {wait} to the pickup"),
-        events_pb.POSTPONED_BECAUSE_COURIER_BUSY: N_("the courier who has reserved the job has another job or offer"),
-        events_pb.POSTPONED_BECAUSE_BREAK: N_("the courier who has reserved the job is on a break"),
-        events_pb.POSTPONED_BECAUSE_PINNED: N_("the job stays with the courier who has reserved it"),
+        events_pb.POSTPONED_BECAUSE_NO_COURIER: N_("no courier was available to reserve the job"),
+        events_pb.POSTPONED_BECAUSE_COURIERS_NEAR: N_("a nearby courier should only need {wait} to get there"),
+        events_pb.POSTPONED_BECAUSE_TOO_EARLY: N_("the courier who reserved the job is only {wait} from the pickup"),
+        events_pb.POSTPONED_BECAUSE_COURIER_BUSY: N_(
+            "the courier who reserved the job is busy with another job or offer"
+        ),
+        events_pb.POSTPONED_BECAUSE_BREAK: N_("the courier who reserved the job is on a break"),
+        events_pb.POSTPONED_BECAUSE_PINNED: N_("the job is being held for the courier who reserved it"),
     },
     get_enum_numbers(events_pb.PostponedBecause),
     "sentences about postponed decisions",
@@ -50,11 +52,11 @@ _POSTPONEMENT_CAUSES = require_exhaustive(
 
 def describe_reservation_offer(body: events_pb.ReservationOffered, narrator: Narrator) -> str:
     offer = body.offer
-    message = N_("{courier} can reserve the job for {pay}, and answers by {time}.")
+    message = N_("{courier} has until {time} to reserve the job for {pay}.")
     if not offer.pay.minor_units:  # the courier is paid by the hour
-        message = N_("The job was planned for {courier}.")
+        message = N_("The job was added to {courier}'s schedule.")
     elif offer.intervention_decision_id:  # the intervention's entry shows whether the courier has already agreed
-        message = N_("{courier} was chosen by an operator to reserve the job, for {pay}.")
+        message = N_("An operator chose {courier} for this reservation, which pays {pay}.")
     return narrator.gettext(message, courier=offer.courier_id, pay=offer.pay, time=offer.expire_time)
 
 
@@ -63,13 +65,15 @@ def describe_reservation_answer(body: events_pb.ReservationAnswered, narrator: N
 
 
 def describe_confirmation_request(body: events_pb.ConfirmationRequested, narrator: Narrator) -> str:
-    message = N_("The market asked {courier} to confirm by {time}.")
+    message = N_("{courier} was asked to confirm by {time}.")
     return narrator.gettext(message, courier=body.courier_id, time=body.confirm_by_time)
 
 
 def describe_confirmation(body: events_pb.ReservationConfirmed, narrator: Narrator) -> str:
     if body.paid_by_hour:
-        return narrator.gettext("{courier} is paid by the hour, and need not confirm the job.", courier=body.courier_id)
+        return narrator.gettext(
+            "{courier} is paid by the hour and doesn't need to confirm the job.", courier=body.courier_id
+        )
     return narrator.gettext("{courier} confirmed the reserved job.", courier=body.courier_id)
 
 
@@ -78,36 +82,38 @@ def describe_reservation_end(body: events_pb.ReservationEnded, narrator: Narrato
     if body.HasField("late_by"):
         why += f" ({format_duration(duration_us(body.late_by))})"
 
-    sentence = narrator.gettext("{courier} no longer has the job reserved: {why}.", courier=body.courier_id, why=why)
+    sentence = narrator.gettext("{courier}'s reservation ended because {why}.", courier=body.courier_id, why=why)
     return join_sentences(sentence, describe_payments(body.postings, narrator), describe_reason(body.reason, narrator))
 
 
 def describe_postponement(body: events_pb.SchedulingPostponed, narrator: Narrator) -> str:
     why = narrator.gettext(_POSTPONEMENT_CAUSES[body.because], wait=body.expected_wait)
     if body.HasField("next_time"):
-        return narrator.gettext("The market looks again at {time}: {why}.", time=body.next_time, why=why)
-    return narrator.gettext("The market waits: {why}.", why=why)
+        return narrator.gettext("The system will check again at {time} because {why}.", time=body.next_time, why=why)
+    return narrator.gettext("The system is waiting because {why}.", why=why)
 
 
 # --- Recurring jobs
 
 
 def describe_new_series(body: events_pb.SeriesCreated, narrator: Narrator) -> str:
-    return _describe_series(body, N_("{client} created a series of jobs: {rule} in the time zone {zone}."), narrator)
+    return _describe_series(
+        body, N_("{client} created a series of jobs with the schedule {rule} ({zone} time)."), narrator
+    )
 
 
 def describe_series_change(body: events_pb.SeriesChanged, narrator: Narrator) -> str:
     if body.only_pin:
-        return narrator.gettext("An operator changed the courier of the series.")
+        return narrator.gettext("An operator changed the courier for the series.")
     if day := body.skipped_date:
-        return _describe_series(body, N_("{client} skipped the jobs on {date}."), narrator, day)
-    return _describe_series(body, N_("{client} changed the series: {rule} in the time zone {zone}."), narrator)
+        return _describe_series(body, N_("{client} skipped the recurring jobs for {date}."), narrator, day)
+    return _describe_series(body, N_("{client} updated the series. Its schedule is {rule} ({zone} time)."), narrator)
 
 
 def describe_series_job(body: events_pb.SeriesContinued, narrator: Narrator) -> str:
-    message = N_("The market placed job {job} for {time}, as the series requires.")
+    message = N_("Job {job} was scheduled for {time} as part of the series.")
     if body.reason:
-        message = N_("The market could not place the job for {time}.")
+        message = N_("The job for {time} couldn't be created.")
 
     sentence = narrator.gettext(message, job=body.job_id, time=body.pickup_time)
     return join_sentences(sentence, describe_reason(body.reason, narrator))

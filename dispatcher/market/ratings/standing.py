@@ -28,9 +28,9 @@ def describe_standing_rule(change: rating_pb.StandingChange, language: Language 
     limit = _format_number(change.threshold, limit_format, language)
     finding = language.gettext(message, value=value, limit=limit, count=f"{change.count:.0f}")
     if change.margin:
-        message = N_("{finding}, even with {margin} stars added to allow for chance")
+        message = N_("{finding}, even allowing a margin of error of {margin} stars")
         finding = language.gettext(message, finding=finding, margin=_format_number(change.margin, ".2f", language))
-    return language.gettext("{finding} (rule {name})", finding=finding, name=repr(change.rule))
+    return finding
 
 
 def _format_number(value: float, format_spec: str, language: Language) -> str:
@@ -42,19 +42,19 @@ def _format_number(value: float, format_spec: str, language: Language) -> str:
 # Each entry is (message, value format, limit format).
 _TEXTS: dict[StandingCause, tuple[str, str, str]] = require_exhaustive(
     {
-        StandingCause.SCORE_BELOW: (N_("the score of {value} from {count} ratings is below {limit}"), ".2f", "g"),
+        StandingCause.SCORE_BELOW: (N_("the score of {value}, based on {count} ratings, is below {limit}"), ".2f", "g"),
         StandingCause.RELEASED_SHARE_ABOVE: (
-            N_("{value} of about {count} accepted jobs were given up before the pickup, more than {limit}"),
+            N_("the share of jobs abandoned before pickup is {value} over about {count} jobs (the limit is {limit})"),
             "%",
             "%",
         ),
         StandingCause.SAFETY_REPORTS: (
-            N_("the weighted number of safety reports is {value} (limit {limit})"),
+            N_("the number of safety reports reached the limit of {limit}"),
             ".0f",
             "g",
         ),
         StandingCause.DECLINED_SHARE_ABOVE: (
-            N_("{value} of about {count} answered offers were declined, more than {limit}"),
+            N_("the decline rate is {value} over about {count} offers (the limit is {limit})"),
             "%",
             "%",
         ),

@@ -35,11 +35,13 @@ from matching.solve.candidates import find_eligible_pairs
 # --- Why a job is waiting
 
 DEPRIORITISED = N_(
-    "Jobs of other clients come first, because this client has many waiting or cancelled jobs and few completed ones. "
-    "An operator can raise the client's limit trusted_jobs."
+    "Other clients' jobs have priority because this client has many waiting or cancelled jobs and few "
+    "completed ones. An operator can raise the client's trusted jobs limit."
 )
-PLANNED = N_("A courier is planned for this job and gets the offer when it is time to leave.")
-PROPOSED = N_("A round has compared the couriers for all waiting jobs, and proposes one. An operator assigns the job.")
+PLANNED = N_("A courier is lined up for this job and will get the offer when it's time to leave.")
+PROPOSED = N_(
+    "The system has suggested a courier, taking all waiting jobs into account. An operator needs to assign the job."
+)
 
 
 def explain_wait(
@@ -122,7 +124,7 @@ def _describe_counts(
     considered: int, eligible: int, removed: Mapping[EligibilityFilter, int], language: Language
 ) -> str:
     if not considered:
-        return language.gettext("No courier is free or has room.")
+        return language.gettext("No couriers are free or have room for another job.")
 
     if EligibilityFilter.NEAREST in removed:  # couriers beyond the shortlist were not checked
         sentence = language.gettext(
@@ -138,7 +140,7 @@ def _describe_counts(
         why = language.gettext(FILTERS[number].why_job_waits)
         reasons.append(f"{count} {why}")
     if reasons:
-        sentence += " " + language.gettext("Left out: {reasons}.", reasons="; ".join(reasons))
+        sentence += " " + language.gettext("Ruled out: {reasons}.", reasons="; ".join(reasons))
     return sentence
 
 

@@ -42,7 +42,7 @@ _STEP_TEXTS = require_exhaustive(
         ARRIVED: N_("arrived at the pickup"),
         PICKED_UP: N_("picked up"),
         courier_pb.PROGRESS_STEP_ARRIVED_AT_DROPOFF: N_("arrived at the drop-off"),
-        NO_SHOW: N_("a no-show of the client"),
+        NO_SHOW: N_("a no-show"),
         COMPLETED: N_("completed"),
         courier_pb.PROGRESS_STEP_RETURN: N_("returning"),
     },
@@ -53,50 +53,45 @@ _STEP_TEXTS = require_exhaustive(
 _FACT_TEXTS = require_exhaustive(
     {
         STOP_DISTANCE: N_(
-            "the newest position, taken within {elapsed} of it, was {far} from the stop (the policy allows {most})"
+            "the latest GPS location, recorded within {elapsed} of the report, was {far} from the stop (the limit "
+            "is {most})"
         ),
         SPEED: N_(
-            "the drop-off is {far} from the pickup, which was reported {elapsed} earlier (the policy allows {most})"
+            "the pickup was reported only {elapsed} earlier and is {far} away (the limit for that time is {most})"
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: N_("the phone's positions do not show {far} of the trip"),
+        transparency_pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: N_("GPS data doesn't confirm {far} of the trip"),
         transparency_pb.PLAUSIBILITY_CHECK_ODOMETER: N_(
-            "the phone's positions show too little distance and time for this pay"
+            "GPS data doesn't show enough distance and time to support this pay"
         ),
         transparency_pb.PLAUSIBILITY_CHECK_TRIP_LENGTH: N_(
-            "the stops are too close together for positions to show a trip"
+            "the stops are too close together for GPS to confirm the trip"
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: N_(
-            "the phone's positions do not show a drive to the pickup"
-        ),
+        transparency_pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: N_("GPS data doesn't show any travel towards the pickup"),
         transparency_pb.PLAUSIBILITY_CHECK_WAITING: N_(
-            "the phone was away from the stop for {elapsed} of the reported waiting"
+            "the phone was away from the stop for {elapsed} of the reported waiting time"
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_DURATION: N_(
-            "the job took {elapsed} longer than the limit for an ordinary job"
-        ),
-        transparency_pb.PLAUSIBILITY_CHECK_ORDERED_TIME: N_(
-            "the job ended {elapsed} before the ordered time had passed"
-        ),
+        transparency_pb.PLAUSIBILITY_CHECK_DURATION: N_("the job ran {elapsed} over the normal time limit"),
+        transparency_pb.PLAUSIBILITY_CHECK_ORDERED_TIME: N_("the job ended {elapsed} before the booked time was up"),
         transparency_pb.PLAUSIBILITY_CHECK_LATE_REPORT: N_(
-            "only a late report of the pickup adds {elapsed} to the trip"
+            "{elapsed} of the trip is based only on a pickup that was reported late"
         ),
         transparency_pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: N_(
-            "the phone's positions do not show the job of this expense"
+            "GPS data doesn't confirm the job this expense was added to"
         ),
         INTERRUPTED_JOB: N_(
-            "the job had left the courier while the phone was silent, and cannot return (accepted pay: {pay})"
+            "the courier lost the job while their phone was unreachable, and it can't be given back (agreed pay: {pay})"
         ),
         transparency_pb.PLAUSIBILITY_CHECK_FOLLOW_UP: N_(
-            "positions and times do not show the whole second attempt or return"
+            "GPS data doesn't confirm the full second attempt or return trip"
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_METER: N_("the taximeter's amount is more than a fifth above the estimate"),
+        transparency_pb.PLAUSIBILITY_CHECK_METER: N_("the metered fare is more than 20% above the estimate"),
         transparency_pb.PLAUSIBILITY_CHECK_RETURN_PLACE: N_("the chosen address is {far} from the pickup"),
         RIDER_ON_BOARD: N_("the previous rider was still on board"),
         transparency_pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
-            "{elapsed} of the shift passed outside the service area, without capacity for a job, or without contact"
+            "{elapsed} of the shift was spent outside the service area, with no room for a job, or out of contact"
         ),
         transparency_pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: N_(
-            "the phone's positions do not show the jobs of {elapsed} of the engaged time"
+            "GPS data doesn't confirm {elapsed} of the time spent on jobs"
         ),
     },
     get_enum_numbers(transparency_pb.PlausibilityCheck),
@@ -264,15 +259,15 @@ def describe_flag(flag: transparency_pb.ProgressFlag, language: Language = ENGLI
 
     if _is_hold(flag):
         if flag.job_id:
-            message = N_("Money for job {job} is held, because {reasons}.")
+            message = N_("A payment for job {job} is on hold because {reasons}.")
         else:
-            message = N_("A part of the pay guarantee is held, because {reasons}.")
+            message = N_("Part of the guaranteed pay is on hold because {reasons}.")
         sentence = language.gettext(message, job=job, reasons=reasons)
         if not flag.held.minor_units:
             return sentence
 
         held = format_amount(flag.held.minor_units, flag.held.currency_code, language)
-        return sentence + " " + language.gettext("Held pay: {amount}.", amount=held)
+        return sentence + " " + language.gettext("Pay on hold: {amount}.", amount=held)
 
     step = N_("reached") if flag.stop and flag.step == ARRIVED else _STEP_TEXTS[flag.step]
     if flag.stop:
@@ -285,10 +280,10 @@ def describe_flag(flag: transparency_pb.ProgressFlag, language: Language = ENGLI
 def describe_consequence(flag: transparency_pb.ProgressFlag, language: Language = ENGLISH) -> str:
     """Return a message that explains the flag's consequences to the courier."""
     if _is_hold(flag):
-        return language.gettext("A human will check it, and decide whether you get the money.")
+        return language.gettext("A reviewer will check this and decide whether you get the money.")
     if _is_interrupted(flag):
-        return language.gettext("A human will check it, and decide about your pay.")
-    return language.gettext("A human will check it. Until they decide, your report counts and your pay stays the same.")
+        return language.gettext("A reviewer will check this and decide on your pay.")
+    return language.gettext("A reviewer will check this. Until then, your report stands and your pay stays the same.")
 
 
 def _describe_fact(fact: transparency_pb.ImplausibleFact, language: Language) -> str:

@@ -43,8 +43,8 @@ def describe_review_kind(review: transparency_pb.Review) -> str:
     if not holds_money(review):
         return format_choice(transparency_pb.ReviewKind, review.kind)
     if review.kind == transparency_pb.REVIEW_KIND_CONTEST:
-        return N_("contest of refused money")
-    return N_("held money")
+        return N_("appeal against a denied payment")
+    return N_("payment on hold")
 
 
 def find_parties(state: MarketState, review: transparency_pb.Review, named_ids: Iterable[str] = ()) -> set[str]:

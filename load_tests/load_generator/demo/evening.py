@@ -15,12 +15,12 @@ from services.runtime.settings import Settings
 
 # A summary line template for each measure. The placeholders are the keys of the measure's values.
 SENTENCES = {
-    "hourly_earnings_online": "Earned {mean} online, without tips",
-    "unpaid_time": "Unpaid time: {all} of the time online",
+    "hourly_earnings_online": "Earned {mean} on average while online, excluding tips",
+    "unpaid_time": "Unpaid time: {all} of time online",
     "take_rate": "Take rate: the platform kept {all} of fares after tax",
     "surge": "Surge on {share of jobs} of jobs, up to {max multiplier}",
-    "surge_recipients": "Surge pay reached {share of couriers} of couriers",
-    "rating_inflation": "Ratings: {mean_stars} on average; {five_star_share} have five stars",
+    "surge_recipients": "{share of couriers} of couriers got surge pay",
+    "rating_inflation": "Ratings: {mean_stars} on average, {five_star_share} five-star",
 }
 
 

@@ -85,7 +85,7 @@ def render(market: oversight_pb.MarketView, title: str, share: float) -> Rendera
 
     bar = ProgressBar(total=1.0, completed=min(share, 1.0), width=WIDTH)
     if share < 1:
-        note = "Each link above signs in once. Press Ctrl-C to end the demo and see its summary."
+        note = "Each sign-in link works once. Press Ctrl-C to end the demo and see its summary."
     else:
         note = "The demo has ended."
 
@@ -243,7 +243,7 @@ def describe_result(result: DemoResult, reading: Reading, summary: Mapping[str, 
     in_progress = placed - ended["completed"] - unserved
     yield (
         "Jobs",
-        f"Completed {ended['completed']:,}; not served {unserved:,}; in progress and not yet paid {in_progress:,}",
+        f"{ended['completed']:,} completed, {unserved:,} not served, {in_progress:,} in progress (not yet paid)",
     )
     yield from _describe_delay("Rides", "request", result.delays.summarise("ride"))
     yield from _describe_delay("Deliveries", "ready", result.delays.summarise("delivery"))
@@ -264,8 +264,8 @@ def _describe_delay(kind: str, since: str, delay: Delay | None) -> Iterator[tupl
     if delay is not None:
         yield (
             "",
-            f"{kind}: {_format_seconds(delay.mean_s)} from {since} to pickup "
-            f"(90% within {_format_seconds(delay.p90_s)})",
+            f"{kind}, {since} to pickup: mean {_format_seconds(delay.mean_s)}, "
+            f"90% within {_format_seconds(delay.p90_s)}",
         )
 
 
@@ -274,8 +274,8 @@ def _describe_problems(result: DemoResult) -> Iterator[tuple[str, str]]:
     heading = "Problems"
     if result.acks.without_response > MAX_NO_RESPONSE_SHARE * result.acks.requested:
         requests = pluralise(result.acks.without_response, "request")
-        yield heading, f"{requests} got no response in time, because this machine is busy"
-        yield "", "or too slow for this speed. Try a lower --speed."
+        yield heading, f"{requests} timed out because this machine is busy"
+        yield "", "or can't keep up. Try a lower --speed."
         heading = ""
 
     for (message, reason), count in result.couriers.refusals.items():
@@ -347,7 +347,7 @@ def print_summary(
     start = format_time(result.window.start_us, _get_zone(result.market))
     end = format_time(result.window.end_us, _get_zone(result.market))
     console.print(f"\n[bold]{city.name}[/bold], jobs placed from {start} to {end}", highlight=False)
-    console.print("[dim]This excludes the warm-up, and later jobs that had no time to finish[/dim]")
+    console.print("[dim]Excludes the warm-up and jobs placed too late to finish[/dim]")
     console.print(f"[dim]{city.source}[/dim]", highlight=False)
 
     table = Table.grid(padding=(0, 2))
@@ -361,6 +361,6 @@ def print_summary(
     for purpose, command in (
         ("Audit this market for unfair pay and dispatch (after `make setup`)", f"audit {market_flags}"),
         ("Start an empty server for your own API calls", "serve"),
-        ("Set up a market of your own", "init ~/my-market"),
+        ("Set up your own market", "init ~/my-market"),
     ):
         console.print(f"  {purpose}:\n    {gig} {command}", highlight=False, soft_wrap=True)

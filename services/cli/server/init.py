@@ -44,10 +44,10 @@ T = TypeVar("T")
 
 # The prompt for each option, in the order they are asked. Each also serves as the option's help text.
 QUESTIONS = {
-    "city": "Name of your city or village",
+    "city": "City or town",
     "time_zone": "Time zone",
     "currency": "Currency",
-    "tax": "Tax rate included in your prices, as a percentage",
+    "tax": "Tax included in your prices, in percent",
     "kind": "Job type: delivery or rides",
     "goods": "What you mostly deliver: meals (cooked to order), express (ready and urgent) or parcels (multi-drop)",
     "vehicles": "Vehicles, separated by commas: foot, bicycle, cargo_bike, motorcycle, car, van",
@@ -59,11 +59,11 @@ QUESTIONS = {
     "dispatch": "Dispatch mode: assign (automatic) or propose (you assign each job with one click)",
     "pay": "Courier pay per job",
     "pay_per_km": "Additional courier pay per km",
-    "firm": "Name of your firm, shown on tracking links",
+    "firm": "Company name, shown on tracking pages",
     "office_phone": "Office phone number for riders to call (optional)",
     "backups": "Directory for hourly backups, ideally on a separate disk (optional)",
     "extract": "OpenStreetMap extract for streets and addresses (.osm.pbf file, optional)",
-    "centre": "Map centre if there is no extract: latitude,longitude",
+    "centre": "Map centre, as latitude,longitude (if you have no extract)",
 }
 # Options that a non-interactive run may omit, with their defaults. An empty default falls back to the suggested answer.
 OPTIONAL = {
@@ -166,7 +166,7 @@ def init(
         profiles = [profile.name.lower() for profile in _get_profiles(choices.vehicles)]
         (folder / POLICY_FILE).write_text(market_folder.render_policy(choices), "utf-8")
         (folder / FILE).write_text(market_folder.render_settings(choices, profiles), "utf-8")
-    typer.echo(f"\nWrote the settings to {folder / FILE}, and prices, pay and rules to {folder / POLICY_FILE}.")
+    typer.echo(f"\nCreated {folder / FILE} (settings) and {folder / POLICY_FILE} (prices, pay and rules).")
     if not choices.backups:
         typer.echo(f"Backups are turned off. To enable hourly backups, set `backups` in {FILE}.")
 
@@ -174,7 +174,7 @@ def init(
         _provide_postgres(folder)
 
     cd_prefix = "" if folder.samefile(".") else f"cd {shlex.quote(str(folder))} && "
-    typer.echo(f"Start the server, and open the link that it prints:\n\n  {cd_prefix}{get_program_name()} serve\n")
+    typer.echo(f"Next, start the server and open the link it prints:\n\n  {cd_prefix}{get_program_name()} serve\n")
 
 
 def _confirm_replacement(folder: Path, *, force: bool) -> None:
@@ -186,7 +186,7 @@ def _confirm_replacement(folder: Path, *, force: bool) -> None:
 
     names = ", ".join(map(str, existing_paths))
     if not _has_terminal() or not typer.confirm(f"Replace {names}?"):
-        fail(f"found {names}: choose another folder, or replace them with --force", USAGE)
+        fail(f"this would overwrite {names}. Choose another folder, or use --force", USAGE)
 
 
 def _provide_postgres(folder: Path) -> None:

@@ -69,33 +69,33 @@ class Choices:
 # --- Settings
 
 SETTINGS = """\
-# The settings of {city}. Each `gig` command that you run in this folder reads them.
-# After a change, restart the server. `gig config` lists all settings.
+# Settings for {city}, used by every `gig` command you run in this folder.
+# Restart the server to apply changes. Run `gig config` to see all settings.
 market = "{market}"
 data_dir = "{data_dir}"
 
-# The server backs up into this folder each hour. It should be on another disk.
+# Folder for hourly backups, ideally on a separate disk.
 {backups}
 
-# The first start reads the policy. After that, `gig policy publish` puts your changes in force.
+# Only loaded the first time the server starts. To apply later changes, run `gig policy publish`.
 policy = "{policy}"
 
-# Until an operator has signed in, `gig serve` prints a link for this id.
+# `gig serve` prints a sign-in link for this ID until the first operator signs in.
 first_operator = "operator"
 
-# Reject requests from apps that have misspelt or misplaced JSON fields.
+# Reject app requests with misspelt or misplaced JSON fields.
 strict_apps = true
 
 {map}
 
-# A job needs attention when it has waited this long for a courier.
+# Flag jobs that have waited this long for a courier.
 long_wait_seconds = {long_wait_s}
 
-# Prometheus keeps the curves of the desk's tab Measures. To use your own, name it in prometheus_url.
+# Run Prometheus for the dashboards. To use your own instance, set prometheus_url.
 run_prometheus = true
 
-# Only this machine reaches the server. Phones need HTTPS to share their position: put a proxy in
-# front of http_address, and name it in public_url. See docs/guides/production.md.
+# The server only accepts connections from this machine. Phones need HTTPS to share their location, so put
+# a proxy in front of http_address and set public_url to its address. See docs/guides/production.md.
 http_address = "127.0.0.1:9464"
 grpc_address = "127.0.0.1:50051"
 # public_url = "https://gig.example.com"
@@ -104,8 +104,8 @@ WITH_MAP = f"""\
 # Roads, addresses and the map. To update them: gig travel roads EXTRACT --out {ROADS}{{profiles}}
 roads = "{ROADS}\""""
 WITHOUT_MAP = f"""\
-# Without roads, distances are straight lines, the map has no streets, and nobody can search addresses.
-# To add them, run this command and remove the # before roads: gig travel roads EXTRACT --out {ROADS}{{profiles}}
+# Without road data, distances are straight lines, and there's no street map or address search.
+# To add it, uncomment `roads` below and run: gig travel roads EXTRACT --out {ROADS}{{profiles}}
 # roads = "{ROADS}"
 map_centre = "{{centre}}\""""
 
@@ -133,63 +133,63 @@ def render_settings(choices: Choices, profiles: Sequence[str]) -> str:
 # --- Policy
 
 POLICY = """\
-# The prices, pay and rules of {city}. `gig policy show {file}` explains each parameter.
-# To put a change in force, run: gig policy publish {file} --operator YOUR_ID
+# Prices, pay and rules for {city}. `gig policy show {file}` explains each parameter.
+# To apply changes, run: gig policy publish {file} --operator YOUR_ID
 extends = "{preset}"
 name = "{market}"
 market_name = {market_name}
-office_phone = "{office_phone}"  # riders call it, unless their driver shares their own number
+office_phone = "{office_phone}"  # the number riders call, unless the driver shares their own
 description = {description}
 time_zone = "{time_zone}"
 
-# Amounts are in minor units: {price} means {price_text}. The currency of a market never changes.
+# Amounts are in minor units: {price} means {price_text}. You can't change the currency later.
 currency_code = "{currency}"
-tax_basis_points = {tax}  # {tax_percent:g} %, included in prices
+tax_basis_points = {tax}  # {tax_percent:g}%, included in prices
 
-# No surge, and no figures from New York.
+# Turn off surge pricing and drop the preset's New York benchmarks and sources.
 remove = ["surge", "work", "sources"]
 
-# What a client pays, and what a courier gets. You can add per_minute, per_stop, minimum and waiting_per_minute.
+# What clients pay and couriers earn. You can add per_minute, per_stop, minimum and waiting_per_minute.
 fares = [{{ kind = "{job_kind}", base = {price}, per_km = {price_per_km} }}]
 pays = [{{ kind = "{job_kind}", base = {pay}, per_km = {pay_per_km} }}]
 
-# If a client cancels late, the courier gets all of the fee, or a compensation from you. If the fault is yours, you pay.
+# If a client cancels late, the courier gets the whole fee. If there's no fee or you're at fault, you compensate them.
 cancellations = [
     {{ fault = "FAULT_CLIENT", {late_fee} }},
     {{ fault = "FAULT_PLATFORM", compensation_minor_units = {pay} }},
 ]
 
-# Clients refund these expenses of a job, up to these sums.
+# Expenses that clients reimburse, with a limit per job.
 expenses = [
     {{ kind = "EXPENSE_KIND_PARKING", most_minor_units = {most_expense} }},
     {{ kind = "EXPENSE_KIND_TOLL", most_minor_units = {most_expense} }},
 ]
 
-# Your vehicles, and what each carries.
+# Your vehicle types and how much each can carry.
 capacities = [
 {capacities}
 ]
 
-# Couriers read these names in the notice about automated decisions. Name a person who can explain a decision.
+# Shown to couriers in the notice about automated decisions. The contact should be able to explain a decision.
 # [notice]
-# operator_name = "The name of your organisation"
+# operator_name = "Your organisation's name"
 # contact = "A name, with a phone number or an email address"
 
-# Couriers with an hourly wage get jobs assigned, and no pay for each job. A courier's profile can differ.
+# Hourly couriers are assigned jobs and aren't paid per job. You can override this in a courier's profile.
 [employment]
-hourly_wage = {hourly_wage}  # gross; 0 means that couriers are paid by the job
-propose = {propose}  # if true, the market only proposes such a courier, and you assign the job at the desk
+hourly_wage = {hourly_wage}  # gross; 0 means couriers are paid per job
+propose = {propose}  # if true, the system suggests an hourly courier and you assign the job yourself
 
-# With a map, this vehicle's route sets the price and pay. Another one counts where it cannot do the job.
+# With road data, prices and pay are based on this vehicle's route. If it can't do a job, another vehicle is used.
 [travel]
 priced_vehicle = "{priced_vehicle}"
 
 [payments]
-on_account = true  # prices and pay stay open until you settle the month
-most_cash_minor_units = {most_money}  # that a courier collects for one job
+on_account = true  # fares and pay stay outstanding until you settle the month
+most_cash_minor_units = {most_money}  # the most cash a courier can collect per job
 {ride_payments}
 [reviews]
-piece_minor_units = 0  # the pay for deciding a review
+piece_minor_units = 0  # reviewer pay per completed review
 second_opinion_basis_points = 0
 compensation_limit_minor_units = {most_money}
 
@@ -197,36 +197,36 @@ compensation_limit_minor_units = {most_money}
 
 [offers]
 time_to_answer = "{answer_s}s"
-reoffer_after = "120s"  # few couriers: a declined or missed job soon comes again
+reoffer_after = "120s"  # offer declined or missed jobs again quickly, which suits a small fleet
 backoff.most = "600s"
 
-# A browser sends no positions while its page is in the background.
+# Browsers don't send location updates while the page is in the background.
 [couriers]
-position_limit = "1800s"  # a courier with an older position gets no offers
-contact_limit = "60s"  # nor does a silent phone without alerts, after this time; use 90s from 15,000 couriers
-silence_limit = "7200s"  # a courier who is silent for longer goes offline
+position_limit = "1800s"  # stop offers if the courier's last location is older than this
+contact_limit = "60s"  # stop offers after this long without contact, if alerts are off (use 90s for 15,000+ couriers)
+silence_limit = "7200s"  # take the courier offline after this long without contact
 
 [jobs]
-schedule_horizon = "5356800s"  # clients can book 62 days ahead
+schedule_horizon = "5356800s"  # clients can book up to 62 days ahead
 {goods}
-# If a phone is silent after a pickup, the desk asks you to act. Later, the job ends as failed.
+# If a courier is unreachable after pickup, the job is flagged for you (task_after) and later fails (end_after).
 [jobs.lost_contact]
 task_after = "2700s"
 end_after = "28800s"
 
-# One client may order a whole day's work at once.
+# High enough for one client to place a whole day's orders at once.
 [client_limits]
 open_jobs = 1000
 open_quotes = 1000
 trusted_jobs = 1000
 """
 GOODS = """\
-# What an order carries, unless it or its client says otherwise: GOODS_MEAL (cooked to order, and urgent),
-# GOODS_EXPRESS (ready and urgent) or GOODS_PARCEL (ready, and delivered in a tour by its deadline).
+# Default goods type, which an order or client can override: GOODS_MEAL (cooked to order, and urgent),
+# GOODS_EXPRESS (ready and urgent) or GOODS_PARCEL (ready, and delivered on a multi-drop route by its deadline).
 goods = "{}"
 """
 RIDE_PAYMENTS = """\
-rides_paid_in_car = {}  # what forms and imports propose; each ride can differ
+rides_paid_in_car = {}  # the default for forms and imports; you can change it per ride
 taximeter = false  # if true, prices are estimates, and drivers enter the amount on their meter
 """
 # Template values that depend on the kind of market.
@@ -236,12 +236,12 @@ VALUES_BY_KIND: dict[Kind, dict[str, object]] = {
         "answer_s": 120,
         "matching": """\
 [matching]
-batch_window = "10s"  # between two searches for couriers
+batch_window = "10s"  # time between matching rounds
 
 [matching.weights]
 overdue_growth = 2.0  # keeps the worst delays short, but makes more orders slightly late; 0 turns it off
 
-# An order without a time of its own is promised for its trip plus this allowance, or for later on busy days.
+# For orders with no deadline, the promised time is the trip time plus this allowance, or later on busy days.
 [matching.promise]
 allowance_is_minimum = true
 allowance = "{allowance_s}s\"""",

@@ -93,7 +93,7 @@ async def _find_program() -> str:
 def _find_server(settings: Settings) -> prometheus.ScrapeTarget:
     """Return the scrape target: the metrics address if set, otherwise the HTTP address. Exit if it cannot be used."""
     if settings.run_prometheus and not settings.prometheus_url:
-        fail("run_prometheus: this server runs Prometheus itself. Open the Measures tab on its desk", USAGE)
+        fail("run_prometheus: this server runs Prometheus itself. Open the Dashboards tab on its desk", USAGE)
 
     is_protected = settings.tls_certificate or "metrics" in settings.token_required
     if is_protected and not settings.own_metrics_address:

@@ -39,9 +39,9 @@ ATTEMPT_S = 900
 # Return URLs are restricted to this server's own pages.
 OWN_PAGE = re.compile(rf"/({'|'.join(PAGES)})([?#][!-~]{{0,1000}})?")
 
-FAILED = N_("The sign-in was cancelled, took too long, or was refused.")
-NO_ROLE = N_("Your account has no role here. Ask an operator to give you one.")
-UNAVAILABLE = N_("The sign-in service does not respond. Try again in a minute.")
+FAILED = N_("Sign-in was cancelled, timed out or was denied.")
+NO_ROLE = N_("Your account doesn't have access yet. Ask an operator to assign you a role.")
+UNAVAILABLE = N_("The sign-in service isn't responding. Try again in a minute.")
 FAILURE_PAGE = """<!doctype html>
 <html lang="{language}">
 <head>
@@ -266,10 +266,10 @@ def _render_failure(request: web.Request, page: str, error: Unauthenticated | Ma
 
     texts: dict[str, Any] = {
         "language": language.code,
-        "title": language.gettext("You are not signed in"),
+        "title": language.gettext("Couldn't sign you in"),
         "explanation": language.gettext(explanation),
         "again": language.gettext("Sign in again"),
-        "back": language.gettext("Back to the page"),
+        "back": language.gettext("Go back"),
         "start": f"{get_own_origin(request)}{START}?again=1&next={quote(page, safe='')}",
         "page": page,
         "detail": error.message,

@@ -1,4 +1,4 @@
-"""Dashboards as code, shared by the Measures tab and Grafana. `make dashboards` generates the Grafana JSON."""
+"""Dashboards as code, shared by the Dashboards tab and Grafana. `make dashboards` generates the Grafana JSON."""
 
 from services.metrics.boards.couriers import DECISIONS, INCENTIVES, PAY
 from services.metrics.boards.market import DISPATCH, OVERVIEW

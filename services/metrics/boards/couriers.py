@@ -30,7 +30,7 @@ from services.metrics.boards.parts import (
 
 DECIDED = 'result="decided"'
 FEW_THIS_WEEK = f"{FEW_COURIERS} this week"
-NO_THRESHOLD = f"{FEW_COURIERS} with a score, or no threshold"
+NO_THRESHOLD = f"{FEW_COURIERS} have been rated, or no threshold is set"
 NO_RECIPIENTS = f"{FEW_COURIERS}, or no surge yet"
 NO_DECISION = "No decisions in this period"
 
@@ -40,7 +40,7 @@ EARNINGS = Row(
     "What do couriers earn?",
     (
         number(
-            "Median courier's earnings per online hour",
+            "Median earnings per online hour",
             "Half of all couriers earn less than this per online hour, excluding tips and pay for unfinished jobs.",
             Unit.MONEY,
             to_major_units(current("gig_courier_hourly_earnings", 'basis="online", statistic="p50"')),
@@ -64,21 +64,21 @@ EARNINGS = Row(
             current("gig_courier_below_floor_ratio", 'basis="net"'),
             present=("below_floor", "net"),
             span=Span.WEEK,
-            empty=f"{FEW_COURIERS} with an hour online, or no floor",
+            empty=f"{FEW_COURIERS} have been online for an hour, or no pay floor is set",
             limit=Limit(0.5, "EarningsBelowFloor"),
         ),
         number(
-            "Earnings inequality",
+            "Earnings inequality (0 to 1)",
             "Gini coefficient of hourly earnings, from 0 (everyone earns the same) to 1 (one courier earns it all).",
             Unit.INDEX,
             current("gig_courier_earnings_gini"),
             present=("earnings_inequality", "gini"),
             span=Span.WEEK,
-            empty=f"{FEW_COURIERS} with an hour online",
+            empty=f"{FEW_COURIERS} have been online for an hour",
         ),
         stack(
-            "Pay breakdown per online hour",
-            "Courier pay per online hour. Top-ups are counted when they are paid.",
+            "Pay per online hour",
+            "Courier pay per online hour, by type. Top-ups are counted when they're paid.",
             Unit.MONEY,
             {
                 "job pay": headlines.hourly_earnings(WINDOW, 'line!~"surge|wages|top_up|tip|expense"'),
@@ -125,9 +125,10 @@ TIME = Row(
         ),
         number(
             "Unpaid on-duty time",
-            "Share of on-duty time (with an open offer, in a queue or with a job) that is unpaid.",
+            "Share of on-duty time that is unpaid. Couriers are on duty while considering an offer, queueing or "
+            "on a job.",
             Unit.SHARE,
-            share("gig_commanded_time_seconds", PERIOD, 'paid="false"'),
+            share("gig_on_duty_seconds", PERIOD, 'paid="false"'),
             present=("unpaid_commanded_time", ""),
             empty=NO_JOB,
         ),
@@ -149,11 +150,11 @@ PAY = Board("gig-pay", "Pay and time", "Courier pay and unpaid work.", (EARNINGS
 # --- Surge and ratings
 
 SURGE = Row(
-    "How high is surge, and who receives it?",
+    "How high is surge, and who benefits?",
     (
         number(
-            "Mean multiplier",
-            "Mean surge multiplier across all jobs placed. 1 means no surge.",
+            "Average multiplier",
+            "Average surge multiplier across all jobs placed. 1× means no surge.",
             Unit.MULTIPLIER,
             headlines.per_job("gig_job_multipliers_total", PERIOD),
             present=("surge", "mean multiplier"),
@@ -177,7 +178,7 @@ SURGE = Row(
             empty=NO_RECIPIENTS,
         ),
         number(
-            "Surge pay to the top 10%",
+            "Surge pay to the top 10% of couriers",
             "Share of all surge pay that went to the 10% of couriers who received the most.",
             Unit.SHARE,
             current("gig_surge_recipients_ratio", 'of="top_tenth"'),
@@ -187,11 +188,11 @@ SURGE = Row(
         ),
         lines(
             "Multipliers",
-            "The highest demand-based multiplier anywhere in the market, and the mean across jobs placed.",
+            "The highest surge multiplier anywhere in the market, and the average across jobs placed.",
             Unit.MULTIPLIER,
             {
                 "highest": f"max(max_over_time({select_series('gig_surge_multiplier')}[{WINDOW}]))",
-                "mean": headlines.per_job("gig_job_multipliers_total", WINDOW),
+                "average": headlines.per_job("gig_job_multipliers_total", WINDOW),
             },
             present={"highest": ("surge", "max multiplier")},
         ),
@@ -208,11 +209,11 @@ SURGE = Row(
 )
 
 RATINGS = Row(
-    "Whose standing is at risk from ratings?",
+    "Are ratings putting accounts at risk?",
     (
         number(
-            "Mean rating",
-            "Mean star rating that clients gave to couriers.",
+            "Average rating",
+            "Average star rating that clients gave couriers.",
             Unit.STARS,
             headlines.mean_rating(PERIOD),
             present=("rating_inflation", "mean_stars"),
@@ -220,23 +221,23 @@ RATINGS = Row(
         ),
         number(
             "Five-star ratings",
-            "Share of client ratings that give five stars.",
+            "Share of client ratings that are five stars.",
             Unit.SHARE,
             share("gig_ratings_total", PERIOD, f'{headlines.BY_CLIENTS}, stars="5"', headlines.BY_CLIENTS),
             present=("rating_inflation", "five_star_share"),
             empty=NO_RATING,
         ),
         number(
-            "Couriers near a threshold",
-            "Share of couriers within 0.1 stars of a score that triggers a standing change.",
+            "Couriers near a rating threshold",
+            "Share of couriers within 0.1 stars of a score that would change their account status.",
             Unit.SHARE,
             current("gig_rating_pressure_ratio"),
             present=("rating_pressure", ""),
             empty=NO_THRESHOLD,
         ),
         number(
-            "One-star ratings until a review",
-            "This many one-star ratings would put half of the couriers under review.",
+            "One-star ratings needed for a review",
+            "How many more one-star ratings it would take to put the median courier under review.",
             Unit.COUNT,
             current("gig_threshold_fragility_ratings", 'statistic="median"'),
             present=("threshold_fragility", "median"),
@@ -244,7 +245,7 @@ RATINGS = Row(
         ),
         number(
             "Accounts under review",
-            "Accounts waiting for a human to decide on their standing.",
+            "Accounts waiting for a reviewer's decision.",
             Unit.COUNT,
             current("gig_accounts", 'standing="under_review"'),
             present=("standing", "under_review"),
@@ -263,23 +264,23 @@ RATINGS = Row(
                 "median": ("scores", "p50"),
                 "bottom 10%": ("scores", "p10"),
             },
-            empty=f"{FEW_COURIERS} with a score",
+            empty=f"{FEW_COURIERS} have been rated",
         ),
         stack(
             "Ratings per hour",
-            "Ratings that clients gave to couriers, by stars.",
+            "Ratings that clients gave couriers, by number of stars.",
             Unit.PER_HOUR,
             {"{{stars}}": per_hour("gig_ratings_total", headlines.BY_CLIENTS, by="stars")},
         ),
         lines(
             "Ratings and their effects",
-            "Ratings per hour, including those excluded from scores and those that triggered a standing change.",
+            "Ratings per hour, including those excluded from scores and those that changed an account's status.",
             Unit.PER_HOUR,
             {
                 "by clients": per_hour("gig_ratings_total", headlines.BY_CLIENTS),
                 "by couriers": per_hour("gig_ratings_total", 'rater="courier"'),
                 "not counted": per_hour("gig_ratings_excluded_total"),
-                "triggered a standing change": per_hour("gig_ratings_with_consequence_total"),
+                "changed account status": per_hour("gig_ratings_with_consequence_total"),
             },
         ),
     ),
@@ -304,40 +305,40 @@ INCENTIVES = Board(
 AUDIT = Row("Are couriers treated differently?", panels=(), audit_tiles=AUDIT_TESTS)
 
 DECIDERS = Row(
-    "Who makes decisions about people, and with what effect?",
+    "Who makes the decisions that affect people?",
     (
         number(
             "Automated offers",
-            "Share of offers made without human involvement.",
+            "Share of offers that were made automatically.",
             Unit.SHARE,
             share("gig_decisions_total", PERIOD, 'kind="offer", decider!="human"', 'kind="offer"'),
             present=("automation_rate", "offer"),
             empty=NO_DECISION,
         ),
         number(
-            "Automated standing changes",
-            "Share of standing changes made without human involvement.",
+            "Automated status changes",
+            "Share of account status changes that were made automatically.",
             Unit.SHARE,
             share("gig_decisions_total", PERIOD, 'kind="standing", decider!="human"', 'kind="standing"'),
             present=("automation_rate", "standing"),
-            empty="No standing changes in this period",
+            empty="No account status changes in this period",
         ),
         number(
             "Short-notice lockouts",
-            "Active couriers whose account was restricted or ended with less than 72 hours' notice.",
+            "Active couriers whose accounts were restricted or closed with less than 72 hours' notice.",
             Unit.COUNT,
             current("gig_lockouts_total", 'notice="under_72h"'),
             span=Span.LOG,
         ),
         stack(
             "Decisions per hour",
-            "Decisions about people, by who made them.",
+            "Decisions that affect people, grouped by who made them.",
             Unit.PER_HOUR,
             {"{{decider}}": per_hour("gig_decisions_total", by="decider")},
         ),
         stack(
             "Accounts not in good standing",
-            "Only a human can restrict or end an account.",
+            "Accounts are never restricted or closed automatically.",
             Unit.COUNT,
             {"{{standing}}": current("gig_accounts", 'standing!="good"', by="standing")},
             present={words: ("standing", level) for level, words in LABEL_WORDS["standing"].items()},
@@ -347,7 +348,7 @@ DECIDERS = Row(
 )
 
 REVIEWS = Row(
-    "Do humans correct wrong decisions?",
+    "Are reviewers correcting mistakes?",
     (
         number("Open reviews", "Reviews awaiting a decision.", Unit.COUNT, current("gig_reviews_open")),
         number(
@@ -359,11 +360,11 @@ REVIEWS = Row(
         ),
         number(
             "Reversal rate",
-            "Share of contested decisions that reviewers overturned.",
+            "Share of appealed decisions that reviewers overturned.",
             Unit.SHARE,
             share("gig_contests_total", PERIOD, 'outcome="overturned"', 'outcome=~"overturned|upheld"'),
             present=("reversal_rate", "rate"),
-            empty="No contests decided in this period",
+            empty="No appeals decided in this period",
             limit=Limit(0.5, "DecisionsOftenReversed"),
         ),
         number(
@@ -376,8 +377,9 @@ REVIEWS = Row(
             limit=Limit(0.9, "ReviewsPerfunctory", below=True),
         ),
         number(
-            "Reviewer agreement",
-            "Cohen's kappa between first and second opinions: 1 is full agreement, and 0 is no better than chance.",
+            "Reviewer agreement (0 = chance, 1 = full)",
+            "How well first and second opinions agree (Cohen's kappa). 1 is full agreement, and 0 is no better "
+            "than chance.",
             Unit.INDEX,
             current("gig_review_kappa"),
             present=("reviewer_agreement", ""),
@@ -387,7 +389,7 @@ REVIEWS = Row(
         ),
         lines(
             "Reviews per hour",
-            "Reviews opened and decided. An implausible progress report opens a review automatically.",
+            "Reviews opened and decided. A review opens automatically when a courier's job update looks implausible.",
             Unit.PER_HOUR,
             {
                 "opened": per_hour("gig_reviews_total", 'result="opened"'),

@@ -28,18 +28,25 @@ from services.metrics.boards.parts import (
     share,
     share_within,
     stack,
+    to_major_units,
     total,
 )
 
 COMPLETED = 'state="completed"'
 # Unconfirmed quotes do not count as jobs.
 WITHOUT_QUOTES = 'state!~"quote_.*"'
-AREA_WAITS = select_series("gig_area_value", 'of="wait"')
 SILENT = current("gig_couriers_silent")
 LIVE_ETA_SUM = per_second("gig_live_eta_error_seconds_sum", by="remaining")
 LIVE_ETA_COUNT = per_second("gig_live_eta_error_seconds_count", by="remaining")
+NO_AREAS = f"{FEW_COURIERS} per area, or no zone classes are set up"
 NO_PICKUP = "No pickups in this period"
 NO_ACCEPTANCE = "No jobs accepted in this period"
+
+
+def _top_areas(metric: str) -> str:
+    """Return a query for the areas in which the metric is highest."""
+    return f"max by (area) ({select_top_series(select_series(metric))})"
+
 
 SERVICE = Row(
     "Are clients being served?",
@@ -61,7 +68,7 @@ SERVICE = Row(
         ),
         number(
             "Couriers online",
-            "Busy and idle couriers, excluding those with silent phones.",
+            "Busy and idle couriers, excluding those whose phones aren't responding.",
             Unit.COUNT,
             f"clamp_min({total('gig_couriers')} - {SILENT}, 0)",
             present=(STATE, "online"),
@@ -76,17 +83,17 @@ SERVICE = Row(
         ),
         lines(
             "Jobs per hour",
-            "Jobs placed and ended per hour of market time.",
+            "Jobs placed, completed and unfulfilled per hour, based on the market's clock.",
             Unit.PER_HOUR,
             {
                 "placed": per_hour("gig_jobs_placed_total"),
                 "completed": per_hour("gig_jobs_ended_total", COMPLETED),
-                "not served": per_hour("gig_jobs_ended_total", 'state=~"cancelled|expired|failed"'),
+                "unfulfilled": per_hour("gig_jobs_ended_total", 'state=~"cancelled|expired|failed"'),
             },
         ),
         lines(
             "Client wait time",
-            "Mean wait after ordering. Bookings are counted from their booked time.",
+            "Average wait after ordering. For advance bookings, the wait starts at the scheduled time.",
             Unit.SECONDS,
             {
                 "to acceptance": mean("gig_wait_for_accept_seconds", WINDOW),
@@ -103,7 +110,7 @@ TREATMENT = Row(
     "How are couriers treated?",
     (
         number(
-            "Mean earnings per online hour",
+            "Average earnings per online hour",
             "Pay divided by total online time, excluding tips and before driving costs.",
             Unit.MONEY,
             headlines.hourly_earnings(PERIOD),
@@ -121,26 +128,26 @@ TREATMENT = Row(
         ),
         number(
             "Take rate",
-            "Share of after-tax fares that the platform keeps once all pay, wages and top-ups are deducted.",
+            "The platform's share of fares after tax, courier pay, wages and top-ups.",
             Unit.SHARE,
             headlines.take_rate(PERIOD),
             present=("take_rate", "all"),
             empty="No fares in this period",
         ),
         lines(
-            "Earnings per hour, online and with a job",
-            "Pay per hour online and per hour with a job (from acceptance to completion), excluding tips.",
+            "Hourly earnings, online vs active",
+            "Pay per online hour and per active hour (from accepting a job to completing it), excluding tips.",
             Unit.MONEY,
             {
                 "online": headlines.hourly_earnings(WINDOW),
-                "with a job": headlines.hourly_earnings(WINDOW, phases=headlines.ENGAGED),
+                "active": headlines.hourly_earnings(WINDOW, phases=headlines.ENGAGED),
             },
-            present={"online": ("hourly_earnings_online", "mean"), "with a job": ("hourly_earnings_engaged", "mean")},
+            present={"online": ("hourly_earnings_online", "mean"), "active": ("hourly_earnings_engaged", "mean")},
             empty=NOBODY_ONLINE,
         ),
         lines(
             "Take rate over time",
-            "Share of after-tax fares that the platform keeps once all pay, wages and top-ups are deducted.",
+            "The platform's share of fares after tax, courier pay, wages and top-ups.",
             Unit.SHARE,
             {"take rate": headlines.take_rate(WINDOW)},
             empty="No fares in this period",
@@ -162,22 +169,22 @@ OFFERS = Row(
     (
         number(
             "Offers per courier",
-            "Offers a courier receives per online hour.",
+            "Average number of offers a courier gets per online hour.",
             Unit.PER_HOUR,
             f"3600 * {growth('gig_offers_made_total', PERIOD)} / {growth('gig_courier_time_seconds', PERIOD)}",
             present=("offer_frequency", "offers an hour"),
             empty=NOBODY_ONLINE,
         ),
         number(
-            "Silent phones",
-            "Couriers who get no offers because their phone has stopped reporting.",
+            "Unresponsive phones",
+            "Couriers who aren't getting offers because their phone stopped sending updates.",
             Unit.COUNT,
             SILENT,
             present=(STATE, "silent"),
         ),
         stack(
             "Courier activity",
-            "Couriers by state, including those with silent phones.",
+            "What couriers are doing, including those whose phones aren't responding.",
             Unit.COUNT,
             {
                 "on job": total("gig_couriers", 'state="with_job"'),
@@ -200,7 +207,7 @@ OFFERS = Row(
         ),
         lines(
             "Nudges per hour",
-            "Messages to couriers about surge, or about where to wait.",
+            "Messages telling couriers about surge or suggesting where to wait.",
             Unit.PER_HOUR,
             per_hour("gig_nudges_sent_total"),
         ),
@@ -219,7 +226,7 @@ WAITS = Row(
     (
         number(
             "Time to accept",
-            "Mean time from order to acceptance by a courier.",
+            "Average time for a courier to accept a new order.",
             Unit.SECONDS,
             mean("gig_wait_for_accept_seconds", PERIOD),
             present=("time_to_accept", "mean"),
@@ -227,7 +234,7 @@ WAITS = Row(
         ),
         number(
             "Time to pickup",
-            "Mean time from order to pickup.",
+            "Average time from order to pickup.",
             Unit.SECONDS,
             mean("gig_wait_for_pickup_seconds", PERIOD),
             empty=NO_PICKUP,
@@ -245,7 +252,7 @@ WAITS = Row(
             Unit.SHARE,
             share("gig_promises_total", PERIOD, 'outcome="kept"'),
             present=("promise_hit_rate", "hit rate"),
-            empty="No promised times in this period",
+            empty="No jobs with a promised time in this period",
         ),
         lines(
             "ETA error",
@@ -260,21 +267,22 @@ WAITS = Row(
         ),
         lines(
             "Live ETA error",
-            "Mean error of the ETAs that clients saw, by the time that remained until the arrival.",
+            "Average error in the ETAs shown to clients, grouped by time left until arrival.",
             Unit.SECONDS,
             {"{{remaining}}": f"{LIVE_ETA_SUM} / {LIVE_ETA_COUNT}"},
             empty="No tracked jobs completed in this period",
         ),
         lines(
             "Traffic factor",
-            "How many times longer than modelled recent trips took. Plans and ETAs are scaled by it.",
-            Unit.INDEX,
+            "Actual travel time compared with the estimate, on recent trips (1× means as expected). Used to "
+            "adjust plans and ETAs.",
+            Unit.MULTIPLIER,
             {"{{vehicle}}": current("gig_traffic_factor", by="vehicle")},
-            empty="No traffic learned",
+            empty="No traffic data yet",
         ),
         lines(
             "Matching rounds",
-            "Rounds per hour, and jobs for which too few couriers were considered.",
+            "Matching rounds per hour, and jobs where too few couriers were considered.",
             Unit.PER_HOUR,
             {
                 "solved": per_hour("gig_rounds_total", 'result="solved"'),
@@ -283,25 +291,17 @@ WAITS = Row(
             },
         ),
         lines(
-            "Areas with the longest mean wait",
-            "Mean pickup wait time, by zone class.",
-            Unit.SECONDS,
-            {"{{area}}": f"max by (area) ({select_top_series(AREA_WAITS)})"},
-            span=Span.LOG,
-            empty=f"{FEW_COURIERS} in each area, or no zone classes",
-        ),
-        lines(
             "Needs attention",
             "Items flagged for attention on the dispatch desk.",
             Unit.COUNT,
             total("gig_attention_items"),
         ),
     ),
-    measures=("time_to_accept", "expected_time_error", "promise_hit_rate", "area_disparity"),
+    measures=("time_to_accept", "expected_time_error", "promise_hit_rate"),
 )
 
 LOSSES = Row(
-    "Where are orders lost?",
+    "Why do orders go unfulfilled?",
     (
         number(
             "Rejected clients",
@@ -311,21 +311,61 @@ LOSSES = Row(
         ),
         lines(
             "Rejected orders by reason",
-            "Rejected quotes and orders, for the most common error reasons.",
+            "The most common reasons why quotes and orders were rejected.",
             Unit.PER_HOUR,
             {"{{reason}}": f"3600 * topk({TOP}, {per_second('gig_orders_rejected_total', by='reason')})"},
             empty="No rejected orders in this period",
         ),
         lines(
             "Lost jobs by area",
-            "Jobs abandoned or expired in the past hour, by zone class or within 4 km of a latitude and longitude.",
+            "Jobs that were abandoned or expired in the past hour. Each area is a zone class or a 4 km radius "
+            "around the coordinates shown.",
             Unit.COUNT,
-            {"{{area}}": f"max by (area) ({select_top_series(select_series('gig_area_lost_jobs'))})"},
-            empty="No area lost three jobs within an hour",
+            {"{{area}}": _top_areas("gig_area_lost_jobs")},
+            empty="No areas with three or more lost jobs in an hour",
         ),
     ),
 )
 
+AREAS = Row(
+    "How do areas compare?",
+    (
+        lines(
+            "Pickup wait by area",
+            "The five zone classes with the longest average wait for pickup.",
+            Unit.SECONDS,
+            {"{{area}}": _top_areas("gig_area_pickup_wait_seconds")},
+            span=Span.LOG,
+            empty=NO_AREAS,
+        ),
+        lines(
+            "Cancellations by area",
+            "The five zone classes with the highest cancellation rate.",
+            Unit.SHARE,
+            {"{{area}}": _top_areas("gig_area_cancellation_ratio")},
+            span=Span.LOG,
+            empty=NO_AREAS,
+        ),
+        lines(
+            "Ratings by area",
+            "The five zone classes where clients give the highest ratings.",
+            Unit.STARS,
+            {"{{area}}": _top_areas("gig_area_rating_stars")},
+            span=Span.LOG,
+            empty=NO_AREAS,
+        ),
+        lines(
+            "Hourly pay by area",
+            "The five zone classes with the highest pay per active hour (from acceptance to completion).",
+            Unit.MONEY,
+            {"{{area}}": to_major_units(_top_areas("gig_area_hourly_pay_minor"))},
+            span=Span.LOG,
+            empty=NO_AREAS,
+        ),
+    ),
+    measures=("area_disparity",),
+)
+
 DISPATCH = Board(
-    "gig-dispatch", "Offers and wait times", "Courier offers and client wait times.", (OFFERS, LOSSES, WAITS)
+    "gig-dispatch", "Offers and wait times", "Courier offers and client wait times.", (OFFERS, LOSSES, WAITS, AREAS)
 )

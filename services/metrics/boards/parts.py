@@ -43,13 +43,13 @@ class Span(Enum):
     """The time span that each of a panel's values covers. The enum value is shown next to the panel's title."""
 
     NOW = "now"
-    MOMENT = "at each moment"
-    PERIOD = "chosen period"
+    MOMENT = "over time"
+    PERIOD = "selected period"
     WINDOW = "over $window"
     FIVE_MINUTES = "over 5 min"
     WEEK = "this week"
-    RECENT = "full history of recent couriers"
-    LOG = "since the start"
+    RECENT = "all time, recently active couriers"
+    LOG = "all time"
 
 
 # Display text for legends such as "{{cause}}", by label and value. Other labels contain names, which are shown as is.
@@ -60,7 +60,7 @@ LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
         "waiting_at_pickup": "waiting at pickup",
         "cancelled": "cancelled jobs",
     },
-    "decider": {"rule": "a rule", "solver": "the solver", "human": "a human"},
+    "decider": {"rule": "a rule", "solver": "the algorithm", "human": "a person"},
     "outcome": {
         "accepted": "accepted",
         "declined": "declined",
@@ -75,13 +75,13 @@ LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
         "over 15 min": "over 15 min left",
     },
     "source": {
-        "router": "the router",
-        "table": "a travel time table",
-        "straight_line": "a straight line",
-        "off_map": "an off-map estimate",
+        "router": "routing service",
+        "table": "travel time table",
+        "straight_line": "straight line",
+        "off_map": "off-map estimate",
     },
     "stage": {
-        "bookings": "planning booked work",
+        "bookings": "planning bookings",
         "nearest": "finding couriers",
         "costs": "computing costs",
         "flow": "assigning jobs",
@@ -89,7 +89,7 @@ LABEL_WORDS: Mapping[str, Mapping[str, str]] = {
         "best_choice": "choosing pairs",
         "answer": "building the result",
     },
-    "standing": {"watch": "on watch", "under_review": "under review", "restricted": "restricted", "ended": "ended"},
+    "standing": {"watch": "on watch", "under_review": "under review", "restricted": "restricted", "ended": "closed"},
     "stars": {"1": "1 star", "2": "2 stars", "3": "3 stars", "4": "4 stars", "5": "5 stars"},
     "stop": {"pickup": "pickup", "dropoff": "drop-off"},
 }
@@ -118,6 +118,7 @@ class Panel:
         text: The description shown next to the title.
         queries: PromQL queries by legend, which is plain text, one label ("{{cause}}"), or empty for a single series.
         span: The time span that each value covers.
+        covers_period: Whether that is the selected period, which the web page shows as a duration instead.
         present: The catalogue measures that can stand in for the queries, by legend. Each is a measure slug and a value
             key ("" if the measure has only one value). These values use the measure's own window and unit.
         empty: The message shown when the queries return no data, explaining why.
@@ -130,6 +131,7 @@ class Panel:
     unit: Unit
     queries: Mapping[str, str]
     span: Span = Span.NOW
+    covers_period: bool = False
     present: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     empty: str
     needs_ten: bool = False
@@ -141,8 +143,8 @@ class Row:
     """A group of panels that answer one question, laid out as a row of numbers followed by the other panels.
 
     Attributes:
-        measures: The slugs of the related measures. The Measures tab can list all their values below the panels. Every
-            measure in the catalogue belongs to exactly one row.
+        measures: The slugs of the related measures. The Dashboards tab can list all their values below the panels.
+            Every measure in the catalogue belongs to exactly one row.
         audit_tiles: Tiles shown instead of panels. The web UI fills them from the AuditSummary, without Prometheus.
     """
 
@@ -166,8 +168,8 @@ class Board:
 STATE = "state"
 
 # Messages for empty panels.
-NOT_SERVED = "No metrics from this market"
-NO_PROCESS = "No metrics from any process"
+NOT_SERVED = "No data for this market"
+NO_PROCESS = "No processes are reporting metrics"
 FEW_COURIERS = "Fewer than ten couriers"
 NOBODY_ONLINE = "No couriers online in this period"
 NO_JOB = "No jobs in this period"
@@ -202,13 +204,15 @@ class _PanelBuilder:
         if isinstance(present, tuple):
             present = {"": present}
 
+        span = span or self._find_span(" ".join(queries.values()))
         return Panel(
             kind=self.kind,
             title=title,
             text=text,
             unit=unit,
             queries=queries,
-            span=span or self._find_span(" ".join(queries.values())),
+            span=span,
+            covers_period=span is Span.PERIOD,
             present=present or {},
             empty=empty,
             needs_ten=FEW_COURIERS in empty,

@@ -23,14 +23,14 @@ from services.metrics.boards.parts import (
 )
 
 PRICES = "gig_road_prices_total"
-NO_ROUTER = "No router, or no jobs in this period"
+NO_ROUTER = "No routing service, or no jobs in this period"
 
 AVAILABILITY = Row(
     "Is the server available?",
     (
         lines(
             "Server and database availability",
-            "Whether the server responds, and whether the market can write to its database.",
+            "Whether the server is responding and can write to this market's database.",
             Unit.SHARE,
             {"server": 'avg(up{job="gig-dispatch"})', "database": current("gig_market_accepting")},
         ),
@@ -71,7 +71,7 @@ CALLS = Row(
             "Request rate",
             "Finished requests, and requests or streams rejected for exceeding a limit.",
             Unit.CALLS_PER_SECOND,
-            {"ended": "sum(gig:grpc_calls:rate5m)", "rejected": "sum(rate(gig_refused_total[5m]))"},
+            {"finished": "sum(gig:grpc_calls:rate5m)", "rejected": "sum(rate(gig_requests_rejected_total[5m]))"},
             span=Span.FIVE_MINUTES,
             empty=NO_PROCESS,
         ),
@@ -96,9 +96,9 @@ CALLS = Row(
 )
 
 DELAYS = Row(
-    "What slows the market down?",
+    "Where are the bottlenecks?",
     (
-        number("Events in the log", "Events committed to the database.", Unit.COUNT, current("gig_log_sequence")),
+        number("Logged events", "Events committed to the database.", Unit.COUNT, current("gig_log_sequence")),
         number(
             "Busy database connections",
             "Connections in use across all processes.",
@@ -108,7 +108,7 @@ DELAYS = Row(
         ),
         number(
             "Clock speed",
-            "The market clock only runs faster than real time in a demo.",
+            "How fast the market's clock is running. It's only faster than real time in demos.",
             Unit.MULTIPLIER,
             current("gig_clock_speed"),
         ),
@@ -123,7 +123,7 @@ DELAYS = Row(
         ),
         lines(
             "Event loop utilisation",
-            "The share of time that the busiest process is working. From 85 %, requests queue and uploads slow.",
+            "Load on the busiest process. At 85% or more, requests start to queue and uploads slow down.",
             Unit.SHARE,
             {"utilisation": "max(gig:event_loop_busy:ratio5m)", "backpressure": "max(gig_backpressure)"},
             span=Span.FIVE_MINUTES,
@@ -132,7 +132,7 @@ DELAYS = Row(
         ),
         lines(
             "Queueing delay",
-            "How long new requests and timers wait in the busiest process. Request latency does not include this.",
+            "How long new requests and timers wait in the busiest process. This isn't included in request latency.",
             Unit.SECONDS,
             {
                 "new requests, p90": "max(gig:grpc_queue_seconds:p90_5m)",
@@ -156,17 +156,21 @@ INPUTS = Row(
     "Are locations and routes up to date?",
     (
         number(
-            "Connected couriers", "Couriers whose app has an open stream.", Unit.COUNT, current("gig_courier_streams")
+            "Connected couriers",
+            "Couriers whose app is connected to the server.",
+            Unit.COUNT,
+            current("gig_courier_streams"),
         ),
         number(
             "Duplicate connections",
-            "How often a courier who already had an open stream connected again.",
+            "How often couriers opened a second connection while already connected.",
             Unit.PER_HOUR,
             f"3600 * sum(rate({select_series('gig_courier_takeovers_total')}[{PERIOD}]))",
         ),
         lines(
             "Location age",
-            "90% of positions are newer than this. Large markets ask idle couriers for fewer updates.",
+            "90% of courier locations are more recent than this. In large markets, idle couriers send updates "
+            "less often.",
             Unit.SECONDS,
             current("gig_ping_age_seconds", 'share="0.9"'),
             empty="No couriers online in this period",
@@ -174,30 +178,31 @@ INPUTS = Row(
         ),
         lines(
             "Location age seen by clients",
-            "90% of the positions that waiting clients see are newer than this.",
+            "90% of the locations shown to waiting clients are more recent than this.",
             Unit.SECONDS,
             current("gig_watched_position_age_seconds", 'share="0.9"'),
-            empty="No client is watching a pickup",
+            empty="No clients are tracking a pickup",
         ),
         lines(
             "Location updates per second",
-            "Updates that are impossible, stale or out of order are not used.",
+            "Impossible, stale and out-of-order updates are ignored.",
             Unit.COUNT,
             {
                 "accepted": per_second("gig_locations_total", 'result="accepted"'),
-                "not used": per_second("gig_positions_unused_total"),
+                "ignored": per_second("gig_positions_unused_total"),
             },
         ),
         stack(
             "Prices by source",
-            "Quotes and placed jobs, by how the trip was measured. Prices use estimates while the router is down.",
+            "Quotes and jobs, grouped by how the route was calculated. Prices are based on estimates while the "
+            "routing service is down.",
             Unit.SHARE,
             {"{{source}}": f"{per_second(PRICES, by='source')} / scalar({per_second(PRICES)})"},
             empty=NO_ROUTER,
         ),
         lines(
             "Routing latency",
-            "Estimated p99 latency of router requests.",
+            "Estimated p99 latency of routing requests.",
             Unit.SECONDS,
             "histogram_quantile(0.99, sum by (le) (rate(gig_router_request_seconds_bucket[$window])))",
             empty=NO_ROUTER,
@@ -217,26 +222,26 @@ STANDBY = 'group by (market) (gig_market_replicas{state="standby"})'
 NO_CLUSTER = "No cluster"
 
 PROCESSES = Row(
-    "Is every market served? (all markets)",
+    "Are all markets up?",
     (
         number(
             "Markets served",
             "Markets currently served by a worker process.",
             Unit.COUNT,
             f"count({SERVED})",
-            empty=f"{NO_CLUSTER}, or no worker serves a market",
+            empty=f"{NO_CLUSTER}, or no markets are being served",
         ),
         number(
             "Markets without a standby",
             "Markets with no other worker process to fail over to.",
             Unit.COUNT,
             f"count({SERVED} unless {STANDBY}) or 0 * count({SERVED})",
-            empty=f"{NO_CLUSTER}, or no worker serves a market",
+            empty=f"{NO_CLUSTER}, or no markets are being served",
             limit=Limit(1),
         ),
         number(
             "Processes down",
-            "Processes that are not responding. They drop out of the count after 10 min.",
+            "Processes that aren't responding. They stop being counted after 10 min.",
             Unit.COUNT,
             'sum(1 - up{job="gig-dispatch"})',
             empty=NO_PROCESS,
@@ -258,14 +263,14 @@ LAGS = Row(
         ),
         number(
             "Unpublished events",
-            "Events that the change feed has not published.",
+            "Events the change feed hasn't published yet.",
             Unit.COUNT,
             current("gig_feed_lag_events"),
             empty="No change feed is running",
         ),
         number(
             "Change feed errors",
-            "Failed attempts to publish events, since the feed started.",
+            "Failed attempts to publish events since the feed started.",
             Unit.COUNT,
             total("gig_feed_errors_total"),
             span=Span.LOG,
@@ -283,15 +288,15 @@ LAGS = Row(
         ),
         lines(
             "Standby lag",
-            "How many events the slowest standby is behind.",
+            "How far behind the slowest standby is, in events.",
             Unit.COUNT,
             current("gig_standby_lag_events"),
-            empty="The market has no standby",
+            empty="This market has no standby",
             limit=Limit(10_000, "MarketWithoutStandby"),
         ),
         lines(
             "Change feed lag",
-            "Age of the oldest event that the change feed has not published.",
+            "Age of the oldest event the change feed hasn't published yet.",
             Unit.SECONDS,
             current("gig_feed_lag_seconds"),
             empty="No change feed is running",

@@ -103,7 +103,7 @@ groups:
           description: "Couriers are not being paid while they wait for jobs, drive to pickups or wait there. Check the breakdown on the Pay and time dashboard. Possible causes are too many couriers, distant or slow pickups, and frequent cancellations."
           runbook_url: "{{ $externalLabels.page }}/runbook#UnpaidTimeHigh"
       - alert: LongDays
-        expr: increase(gig_long_spells_total{at_least="12h"}[1d]) > 0
+        expr: increase(gig_long_shifts_total{at_least="12h"}[1d]) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.market }}: a courier was online for twelve hours or more"
@@ -226,7 +226,7 @@ groups:
           runbook_url: "{{ $externalLabels.page }}/runbook#ItemsSetAside"
       - alert: InternalErrors
         expr: >-
-          increase(gig_set_aside_total[10m]) > 0
+          increase(gig_skipped_errors_total[10m]) > 0
           or label_replace(min_over_time(gig_snapshot_lag_events[5m]) > 1000000, "loop", "snapshot", "", "")
         for: 5m
         labels: {severity: warning}
@@ -309,12 +309,12 @@ groups:
           description: "People are getting server errors in their apps. Break down gig_grpc_calls_total by code, and check the server log."
           runbook_url: "{{ $externalLabels.page }}/runbook#CallsFail"
       - alert: CallsTurnedAway
-        expr: sum without (limit) (rate(gig_refused_total{limit=~"capacity|calls_in_flight|streams"}[5m])) > 1
+        expr: sum without (limit) (rate(gig_requests_rejected_total{limit=~"capacity|calls_in_flight|streams"}[5m])) > 1
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanize }} requests and streams per second are being rejected for exceeding a limit"
-          description: "Clients cannot place jobs, and couriers cannot connect. Break down gig_refused_total by limit. Raise --capacity if the machine has headroom, or find the caller that is sending too much traffic."
+          description: "Clients cannot place jobs, and couriers cannot connect. Break down gig_requests_rejected_total by limit. Raise --capacity if the machine has headroom, or find the caller that is sending too much traffic."
           runbook_url: "{{ $externalLabels.page }}/runbook#CallsTurnedAway"
   - name: gig_cluster
     rules:

@@ -6,7 +6,7 @@ import { gettext, locale, pgettext } from "/assets/shared/language.js";
 const VERDICTS = {
   AUDIT_VERDICT_FOUND: pgettext("audit", "Found"),
   AUDIT_VERDICT_NOT_FOUND: pgettext("audit", "Not found"),
-  AUDIT_VERDICT_TOO_LITTLE_DATA: pgettext("audit", "Too little data"),
+  AUDIT_VERDICT_TOO_LITTLE_DATA: pgettext("audit", "Not enough data"),
 };
 const tenths = new Intl.NumberFormat(locale, { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 
@@ -36,13 +36,16 @@ function createTile(tile, finding) {
 export function describeAudit(tiles, audit) {
   if (!audit)
     return [
-      el("p", { class: "quiet" }, gettext("No audit result yet. An operator can get one by running “gig audit”.")),
+      el("p", { class: "quiet" }, gettext("No audit results yet. An operator can run “gig audit” to generate them.")),
     ];
 
   const age = minutes(Math.max(60, (Date.now() - Date.parse(audit.createTime)) / 1000));
-  const text = gettext("The audit ran {age} ago on up to 7 days of offers. It shows differences, not their causes.", {
-    age,
-  });
+  const text = gettext(
+    "The last audit ran {age} ago and covered up to 7 days of offers. It shows differences, but not what caused them.",
+    {
+      age,
+    },
+  );
   const cards = tiles.flatMap((tile) =>
     audit.findings.filter(({ test }) => test === tile.name).map((finding) => createTile(tile, finding)),
   );

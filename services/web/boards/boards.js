@@ -17,15 +17,19 @@ const PAUSE_FACTOR = 5;
 
 // Messages that explain why there are no time series, keyed by the server's reason code.
 const REASONS = {
-  not_configured: gettext("This server has no Prometheus. Start it with --run-prometheus or --prometheus-url."),
+  not_configured: gettext("Prometheus isn’t set up. Start the server with --run-prometheus or --prometheus-url."),
   installing: gettext("The server is installing Prometheus."),
-  cannot_install: gettext("The server cannot install Prometheus. Its log says why."),
-  stopped: gettext("Prometheus has stopped. The server starts it again."),
-  unreachable: gettext("Prometheus does not respond."),
-  slow: gettext("Prometheus takes too long. Try a shorter period."),
-  invalid: gettext("Prometheus sends a response that cannot be read. Check --prometheus-url."),
-  no_samples: gettext("Prometheus has no recent samples of this market. If that lasts a minute, check its targets."),
-  no_rules: gettext("Prometheus has no results of the rules in recording.yml. If that lasts, check its rule_files."),
+  cannot_install: gettext("Couldn’t install Prometheus. See the server log for details."),
+  stopped: gettext("Prometheus stopped and is being restarted."),
+  unreachable: gettext("Prometheus isn’t responding."),
+  slow: gettext("Prometheus timed out. Try a shorter period."),
+  invalid: gettext("Prometheus returned an invalid response. Check --prometheus-url."),
+  no_samples: gettext(
+    "Prometheus has no recent data for this market. If this lasts more than a minute, check its scrape targets.",
+  ),
+  no_rules: gettext(
+    "The rules in recording.yml haven’t produced any data. If this continues, check rule_files in the Prometheus config.",
+  ),
 };
 
 const hasPresentValues = (row) => row.measures.length || row.panels.some((panel) => Object.keys(panel.present).length);
@@ -131,8 +135,8 @@ class Boards {
     const more = slugs.length > 0 && button(gettext("All values"), open, { class: "small plain" });
     const heading = el("div", { class: "title" }, el("h2", {}, title), more);
     const href = `/?${new URLSearchParams({ tab: "month", ...(marketInAddress() && { [MARKET]: marketInAddress() }) })}`;
-    const month = this.seesCurves && el("a", { href }, gettext("See the monthly figures"));
-    const why = gettext("Some figures appear only when there is data on at least ten couriers.");
+    const month = this.seesCurves && el("a", { href }, gettext("View monthly figures"));
+    const why = gettext("Some figures are hidden until there’s data for at least ten couriers.");
     const withheld = el("p", { class: "quiet withheld", hidden: true }, why, " ", month);
     const element = el("section", {}, heading, withheld, line("tiles"), line("plots"));
     return { element, heading, withheld, panels, more, tiles };
@@ -158,7 +162,7 @@ class Boards {
   draw() {
     const { curves } = this;
     const isLoading = this.seesCurves && !curves;
-    const notice = curves?.problem ? `${curves.problem} ${gettext("You see the present values, without curves.")}` : "";
+    const notice = curves?.problem ? `${curves.problem} ${gettext("Showing current values only.")}` : "";
     if (this.notice.textContent !== notice) this.notice.textContent = notice; // screen readers announce each change
     this.times.textContent = curves?.times ? timeRange(curves.times[0], curves.times.at(-1)) : "";
     this.body.ariaBusy = String(isLoading);

@@ -115,12 +115,12 @@ export function createPanel(panel, measures) {
 
     chart.hidden = true;
     covered.textContent = [...periods].join("; ");
-    content.replaceChildren(hasValue ? listNumbers(panel, rows) : note(gettext("No value yet, or too few people")));
+    content.replaceChildren(hasValue ? listNumbers(panel, rows) : note(gettext("Not enough data yet")));
   }
 
   function describeSeries(series, curves) {
-    if (series === undefined) return note(gettext("Only for operators of all markets"));
-    if (series === null) return note(gettext("Prometheus cannot compute this. Try a shorter period."));
+    if (series === undefined) return note(gettext("Requires operator access to all markets"));
+    if (series === null) return note(gettext("Prometheus couldn’t calculate this. Try a shorter period."));
     if (!series.length) return note(translate(panel.empty));
     if (panel.kind === "alerts") return listAlerts(series);
     if (panel.kind === "number") {
@@ -141,10 +141,9 @@ export function createPanel(panel, measures) {
   function showCurves(curves) {
     const series = curves.panels[panel.title];
     const duration = minutes(curves.times.at(-1) - curves.times[0]);
-    covered.textContent =
-      panel.span === "chosen period"
-        ? gettext("last {duration}", { duration })
-        : translate(panel.span).replace("$window", minutes(curves.window_s));
+    covered.textContent = panel.covers_period
+      ? gettext("last {duration}", { duration })
+      : translate(panel.span).replace("$window", minutes(curves.window_s));
 
     if (!series?.length) chart.hidden = true;
     content.replaceChildren(describeSeries(series, curves));

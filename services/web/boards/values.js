@@ -1,14 +1,14 @@
 // Formats and displays the current values of the catalogue's measures.
 import { badge, el, factList, openDialog } from "/assets/shared/elements.js";
-import { inUnit } from "/assets/shared/formats.js";
+import { inUnit, words } from "/assets/shared/formats.js";
 import { gettext, pgettext, translatedName } from "/assets/shared/language.js";
 import { market } from "/assets/shared/money.js";
 
 const FAMILIES = {
   monetisation: gettext("Monetisation"),
-  qualification: gettext("Qualification"),
+  qualification: gettext("Evaluation"),
   automation: gettext("Automation"),
-  governmentality: gettext("Governmentality"),
+  governmentality: gettext("Worker control"),
 };
 
 /** Return a translated description of the period that a measure covers. */
@@ -32,7 +32,7 @@ function describeMeasure(measure, values) {
     el(
       "div",
       { class: "title" },
-      el("h3", {}, translatedName(measure.name), el("span", { class: "quiet" }, ` · ${describePeriod(measure)}`)),
+      el("h3", {}, words(measure.name), el("span", { class: "quiet" }, ` · ${describePeriod(measure)}`)),
       badge(FAMILIES[measure.family]),
     ),
     parts.length ? factList(parts.map(({ label, text }) => [label || gettext("whole market"), text])) : "–",
@@ -49,9 +49,7 @@ function describeMeasure(measure, values) {
 
 /** Open a dialog that lists every value of the given measures. `measures` and `values` are keyed by slug. */
 export function openMeasures(title, slugs, measures, values) {
-  const hint = gettext(
-    "A dash means that nothing of the kind has happened yet, or that it could describe fewer than ten people",
-  );
+  const hint = gettext("A dash means there’s no data yet, or the figure might cover fewer than ten people");
   openDialog(title, [
     el("p", { class: "quiet" }, hint),
     ...slugs.map((slug) => describeMeasure(measures[slug], values[slug])),

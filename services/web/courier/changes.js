@@ -68,7 +68,7 @@ export function describeChange(old, job) {
   ];
   if (!lines.length) return "";
   const heading = isRide(job)
-    ? gettext("Ride #{number} has changed.", { number })
-    : gettext("Job #{number} has changed.", { number });
+    ? gettext("Ride #{number} was updated.", { number })
+    : gettext("Job #{number} was updated.", { number });
   return [heading, ...lines].join("\n");
 }

@@ -99,20 +99,20 @@ const canKeepGoods = () => shift.jobsAboard().length > 0 && !shift.jobsAboard().
 
 function goOfflineWithJobs() {
   const choices = [
-    !shift.isClosing() && ["", gettext("I finish these jobs first")],
-    ["GOODS_KEEPER_COURIER", gettext("I keep them until my next shift")],
-    ["GOODS_KEEPER_DEPOT", gettext("I leave them at the depot")],
+    !shift.isClosing() && ["", gettext("I’ll finish these jobs first")],
+    ["GOODS_KEEPER_COURIER", gettext("I’ll keep them until my next shift")],
+    ["GOODS_KEEPER_DEPOT", gettext("I’ll leave them at the depot")],
   ].filter(Boolean);
   const option = ([value, text], index) =>
     el("label", { class: "option" }, el("input", { type: "radio", name: "keeper", value, checked: !index }), text);
-  const legend = el("legend", {}, gettext("What happens to the goods aboard?"));
+  const legend = el("legend", {}, gettext("What will you do with the goods you’re carrying?"));
   const keeper = canKeepGoods() ? el("fieldset", { class: "stack" }, legend, ...choices.map(option)) : null;
   confirmAction(
     gettext("Go offline"),
     shift.isHourly()
-      ? gettext("You hand back the jobs that you have not picked up.")
+      ? gettext("Any jobs you haven’t picked up will go back to dispatch.")
       : gettext(
-          "Jobs that you have not picked up go to other couriers, and count as given up. You get no more offers.",
+          "Any jobs you haven’t picked up will go to other couriers and count as abandoned. You won’t get any more offers.",
         ),
     () => goOffline(keeper?.form.keeper.value || undefined),
     keeper,
@@ -121,7 +121,7 @@ function goOfflineWithJobs() {
 
 const setBreak = (onBreak) =>
   attempting(problem, async () => {
-    const label = onBreak ? gettext("Take a break") : gettext("End the break");
+    const label = onBreak ? gettext("Take a break") : gettext("End break");
     await shift.tap("SetBreak", (occurredTime) => ({ onBreak, occurredTime }), label);
     scrollTo(0, 0);
   });
@@ -131,7 +131,7 @@ const breakCard = () =>
     "section",
     { class: "card stack" },
     el("h2", { class: "address" }, gettext("On a break since {time}", { time: moment(shift.breakStart(), false) })),
-    el("p", {}, gettext("The break is not paid. You keep your jobs, and the page does not send your position.")),
+    el("p", {}, gettext("Breaks are unpaid. You keep your jobs, and your location isn’t shared.")),
   );
 
 function todayText() {
@@ -146,7 +146,7 @@ function leftovers() {
     .map(({ number }) => `#${number}`)
     .join(", ");
   return [
-    jobs && gettext("Still open: {jobs}. Take the goods along when you go online, or call an operator.", { jobs }),
+    jobs && gettext("You still have goods for {jobs}. Bring them on your next shift, or call an operator.", { jobs }),
     state.cash > 0 && gettext("Cash to hand in: {amount}", { amount: money(state.cash, state.policy.currency) }),
   ].filter(Boolean);
 }
@@ -174,8 +174,8 @@ function startCard() {
       "p",
       {},
       state.policy.hasOnlyRides
-        ? gettext("Go online to get rides. The page sends your position only while you are online.")
-        : gettext("Go online to get jobs. The page sends your position only while you are online."),
+        ? gettext("Go online to get rides. Your location is only shared while you’re online.")
+        : gettext("Go online to get jobs. Your location is only shared while you’re online."),
     ),
     el(
       "fieldset",
@@ -197,7 +197,7 @@ function queueText() {
     });
   if (!queue) return "";
   const number = (queue.ranks.at(-1).ahead ?? 0) + 1;
-  return gettext("You are number {number} in the queue at {zone}.", { number, zone: queue.zone });
+  return gettext("You’re number {number} in the queue at {zone}.", { number, zone: queue.zone });
 }
 
 const waitingCard = () =>
@@ -211,8 +211,8 @@ const waitingCard = () =>
       "p",
       { class: "quiet" },
       shift.isHourly()
-        ? gettext("You are online. The phone rings when you get a job.")
-        : gettext("You are online. The phone rings when an offer comes."),
+        ? gettext("You’re online. Your phone will ring when you get a job.")
+        : gettext("You’re online. Your phone will ring when you get an offer."),
     ),
   );
 
@@ -253,9 +253,9 @@ function positionWarning() {
   const { fixesIgnored, stale } = state.work.livePosition ?? {};
   if (fixesIgnored)
     return warning(
-      gettext("Your position is too inaccurate. To keep getting offers, turn on precise location or go outside."),
+      gettext("Your location isn’t accurate enough. To keep getting offers, turn on precise location or go outside."),
     );
-  return stale && warning(gettext("The server has no recent position of you. You get no offers until it has one."));
+  return stale && warning(gettext("Your location is out of date. You won’t get offers until it updates."));
 }
 
 /** Return a headline for the notices from one action, followed by their explanations. Warnings are never collapsed. */
@@ -273,7 +273,7 @@ function noticeCard(notices) {
   const { tone, time } = notices.find(({ tone }) => tone !== "info") ?? notices[0];
   const [line, ...explanation] = summarise(notices);
   if (notices.some(({ decisionId }) => decisionId))
-    explanation.push(el("a", { href: `${inMarket("/me")}#my-decisions` }, gettext("See or contest")));
+    explanation.push(el("a", { href: `${inMarket("/me")}#my-decisions` }, gettext("View or appeal")));
   const heading = el(
     "span",
     { class: "lines" },
@@ -339,17 +339,17 @@ function drawAlerts(isOnline) {
     ...stuckReports().map((entry) => [`stuck ${entry.key}`, outbox.stuck.get(entry).status, () => stuckCard(entry)]),
     newest,
     isOnline && positionWarning(),
-    isOnline && !isBusy && isSilent() && ["sound", null, () => button(gettext("Turn on the sound of offers"), draw)],
+    isOnline && !isBusy && isSilent() && ["sound", null, () => button(gettext("Turn on offer sounds"), draw)],
     isOnline &&
       shift.isClosing() &&
       warning(
         state.policy.hasOnlyRides
-          ? gettext("Your shift ends with your last ride.")
-          : gettext("Your shift ends with your last job."),
+          ? gettext("Your shift will end after your last ride.")
+          : gettext("Your shift will end after your last job."),
       ),
     state.work.quietSince &&
       warning(
-        gettext("No sign of work since {time}. If your shift is over, go offline.", {
+        gettext("No activity since {time}. If your shift is over, go offline.", {
           time: shortTime(state.work.quietSince),
         }),
       ),
@@ -357,9 +357,9 @@ function drawAlerts(isOnline) {
     old.length > 0 && ["old", old, () => oldNotices(old)],
   );
   const count = outbox.entries.filter(({ method }) => method).length;
-  const waiting = ngettext("{count} report waits on this phone.", "{count} reports wait on this phone.", count);
+  const waiting = ngettext("{count} report is waiting to be sent.", "{count} reports are waiting to be sent.", count);
   const cause = link.status
-    ? gettext("The server is not available (error {status}). The page keeps trying.", { status: link.status })
+    ? gettext("The server is unavailable (error {status}). Retrying…", { status: link.status })
     : gettext("No connection.");
   const text = [link.isAway && cause, count && waiting].filter(Boolean).join(" ");
   if ($("unsent").textContent !== text) $("unsent").textContent = text;
@@ -409,12 +409,12 @@ function drawRoute(isOnline, hasQuestion) {
  */
 function drawCar(next) {
   const position = state.work.livePosition?.position;
-  let text = gettext("In this demo, you take the jobs and the car drives itself.");
+  let text = gettext("In this demo, you accept the jobs and the car drives itself.");
   if (next && position) {
     const metres = Math.round(metresBetween(position, next.place.position));
     text = metres
-      ? gettext("The car is on its way: {distance} to go.", { distance: distance(metres) })
-      : gettext("The car is at the stop. Tap the button below.");
+      ? gettext("The car is on its way, with {distance} to go.", { distance: distance(metres) })
+      : gettext("The car has arrived. Tap the button below.");
   }
   $("car").textContent = text;
   $("car").hidden = false;
@@ -422,7 +422,7 @@ function drawCar(next) {
 
 function controls(question, next, isOnline) {
   if (shift.isOnBreak())
-    return ["break", () => button(gettext("End the break"), setBreak(false), { class: "large primary" })];
+    return ["break", () => button(gettext("End break"), setBreak(false), { class: "large primary" })];
   // Sort the key, so that the buttons are not recreated when the server reorders a visit's stops.
   if (next)
     return [
@@ -459,8 +459,8 @@ function draw() {
   if (link.isElsewhere && !isStopped) {
     stop();
     showNoAccess(
-      gettext("You now work on another phone or in another window."),
-      button(gettext("Work here"), () => location.reload(), { class: "primary large" }),
+      gettext("The app is now open on another phone or in another window."),
+      button(gettext("Use here"), () => location.reload(), { class: "primary large" }),
     );
   }
   if (isStopped || !state.work || !state.policy) return;
@@ -615,7 +615,7 @@ else {
   addMenu();
   showNoAccess(
     gettext(
-      "Browsers give your position only to pages with HTTPS. Ask an operator for a link that begins with https://.",
+      "Your browser can only share your location over a secure connection. Ask an operator for a link that starts with https://.",
     ),
   );
 }

@@ -34,9 +34,9 @@ const fixOf = (reading) => ({ ...positionOf(reading), accuracy: Math.round(readi
 const helpFor = (error) =>
   error.code === error.PERMISSION_DENIED
     ? gettext(
-        "This page may not use your location. Allow it in the settings of your browser for this site, and in the privacy settings of your phone.",
+        "Location access is blocked. Allow it for this site in your browser settings and in your phone’s privacy settings.",
       )
-    : gettext("Your phone finds no position. Turn on its location service, or go outside.");
+    : gettext("Your phone can’t find your location. Turn on location services or go outside.");
 
 /** Resolve to the current position. The browser prompts for permission on first use. */
 export function locate() {

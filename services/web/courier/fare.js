@@ -47,11 +47,11 @@ export function paymentFields(stop, isInCar) {
   const reason = el("input", { name: "reason", maxlength: 200, pattern: ".*\\S.*", autocomplete: "off" });
   const total = el("p", { class: "notice warn cash", "aria-live": "polite" });
   const tip = el("p", { class: "quiet", "aria-live": "polite" });
-  const reasonField = field(gettext("Why less than the fare?"), reason);
+  const reasonField = field(gettext("Reason for underpayment"), reason);
   const payment = el(
     "div",
     { class: "stack" },
-    field(gettext("Received with tip, in cash or by your card terminal"), received),
+    field(gettext("Amount received, including tip (cash or card)"), received),
     tip,
     reasonField,
   );
@@ -65,9 +65,12 @@ export function paymentFields(stop, isInCar) {
   function update() {
     const due = money(computeDue(), currency);
     const extra = isPriced ? computeReceived() - computeDue() : 0n;
-    if (!isPriced) total.textContent = gettext("The new fare comes with the connection. The desk sees any difference.");
+    if (!isPriced)
+      total.textContent = gettext(
+        "The new fare will be calculated once you reconnect. Dispatch will see any difference from what you collect.",
+      );
     else if (inCar.checked) total.textContent = gettext("Collect {amount}", { amount: due });
-    else total.textContent = gettext("{amount} goes on the rider's account", { amount: due });
+    else total.textContent = gettext("{amount} will be charged to the rider’s account", { amount: due });
 
     total.hidden = hasTaximeter && !meter.value;
     payment.hidden = !inCar.checked;
@@ -96,7 +99,7 @@ export function paymentFields(stop, isInCar) {
     { class: "stack", oninput: update },
     hasTaximeter && field(gettext("Amount on the taximeter, in {currency}", { currency: currency.code }), meter),
     total,
-    !job.paysCash && el("label", { class: "option" }, inCar, el("span", {}, gettext("The rider pays me in the car"))),
+    !job.paysCash && el("label", { class: "option" }, inCar, el("span", {}, gettext("The rider is paying in the car"))),
     payment,
   );
   update();

@@ -55,14 +55,16 @@ async function deliver(stop) {
 /** @param {DescribedStop} stop */
 function correct(stop) {
   const where = placeField(gettext("New address"), true, stop.place.position);
-  const sentence = gettext("Your pay does not rise. If the address is far away, ask an operator to correct it.");
+  const sentence = gettext(
+    "You won’t be paid extra. If the new address is far away, ask an operator to change it instead.",
+  );
   confirmAction(FOLLOW_UPS.correct, sentence, () => reroute(stop, "TRY_AGAIN", where.place()), where.control);
 }
 
 /** @param {DescribedStop} stop */
 function giveBack(stop) {
   const where = placeField(gettext("Another address (optional)"), false, stop.place.position);
-  const sentence = `${returnSentence(stop.job)} ${gettext("Another address does not raise your pay.")}`;
+  const sentence = `${returnSentence(stop.job)} ${gettext("You won’t be paid extra for using a different address.")}`;
   confirmAction(FOLLOW_UPS.giveBack, sentence, () => reroute(stop, "RETURN", where.place()), where.control);
 }
 
@@ -70,7 +72,7 @@ function giveBack(stop) {
 function end(stop) {
   const where = el("input", { required: true, pattern: ".*\\S.*", maxlength: 200, autocomplete: "off" });
   const send = () => reportStep([stop], ["FAILED", FOLLOW_UPS.end], "ends job", { ...GOODS_LEFT, reason: where.value });
-  const sentence = gettext("The job ends as failed, and the desk sees it.");
+  const sentence = gettext("The job will be marked as failed, and dispatch will be told.");
   confirmAction(FOLLOW_UPS.end, sentence, send, field(gettext("Where are the goods?"), where));
 }
 

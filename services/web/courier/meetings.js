@@ -5,10 +5,15 @@ import { gettext, ngettext } from "/assets/shared/language.js";
 /** @param {api.Meeting} meeting */
 function sentenceOf({ gives, colleagueName: name = gettext("another courier") }, count) {
   return gives
-    ? ngettext("Give the goods of {count} job to {name}.", "Give the goods of {count} jobs to {name}.", count, { name })
-    : ngettext("{name} gives you the goods of {count} job.", "{name} gives you the goods of {count} jobs.", count, {
-        name,
-      });
+    ? ngettext("Give {name} the goods for {count} job.", "Give {name} the goods for {count} jobs.", count, { name })
+    : ngettext(
+        "{name} will give you the goods for {count} job.",
+        "{name} will give you the goods for {count} jobs.",
+        count,
+        {
+          name,
+        },
+      );
 }
 
 /**

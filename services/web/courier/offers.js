@@ -14,7 +14,6 @@ import {
   field,
   icon,
   openDialog,
-  withWhy,
 } from "/assets/shared/elements.js";
 import { distance, epoch, minutes, placeName, seconds, shortTime, span } from "/assets/shared/formats.js";
 import { gettext, ngettext } from "/assets/shared/language.js";
@@ -75,7 +74,7 @@ function handBack(offerId) {
   });
   confirmAction(
     gettext("Hand back"),
-    gettext("The desk sees your reason. It does not count against you."),
+    gettext("Dispatch will see your reason. This won’t count against you."),
     () => act("AnswerOffer", { answer: { offerId, answer: "ANSWER_DECLINE", reason: reason.value } }),
     field(gettext("Reason"), reason),
   );
@@ -115,8 +114,9 @@ export function updateQuestions() {
 
 /** @param {api.Offer} offer */
 function reasonLine({ offerId, assigned }) {
-  const line = assigned ? gettext("Assigned to you.") : gettext("Offered to you, and free to decline.");
-  return el("div", { class: "quiet" }, withWhy(line, el("span", { "data-offer": offerId })));
+  const line = assigned ? gettext("Assigned to you.") : gettext("No penalty for declining.");
+  const summary = el("summary", {}, line, " ", el("span", {}, gettext("Why me?")));
+  return el("div", { class: "quiet" }, el("details", { class: "why" }, summary, el("p", { "data-offer": offerId })));
 }
 
 const countdown = (until) =>
@@ -149,7 +149,7 @@ function tripSeconds({ jobId, tripDuration }, plan) {
 /** @param {api.OfferedJob} job */
 function offeredJob(job, isAlone, plan = []) {
   const ready = job.expectedReadyTime ?? job.pickupAfter;
-  const dropoff = gettext("Drop-off after {distance}", { distance: distance(Number(job.tripDistanceMetres ?? 0)) });
+  const dropoff = gettext("{distance} trip", { distance: distance(Number(job.tripDistanceMetres ?? 0)) });
   const stops = job.stopAreas?.length;
   const areas = (job.roughStops ?? []).map(roughPlaceName).filter((name, index, all) => name !== all[index - 1]);
   return el(
@@ -165,7 +165,7 @@ function offeredJob(job, isAlone, plan = []) {
       isRide(job) ? destinationName(job, dropoff) : dropoff,
       areas.join(" → "),
       minutes(tripSeconds(job, plan)),
-      stops && ngettext("{count} stop before it", "{count} stops before it", stops),
+      stops && ngettext("{count} stop on the way", "{count} stops on the way", stops),
       job.promiseTime && gettext("by {time}", { time: shortTime(job.promiseTime) }),
       ...(job.cash ?? []).map(({ amount }) => gettext("collect {amount}", { amount: moneyOf(amount) })),
     ),
@@ -200,9 +200,9 @@ function offeredTour({ jobs, plan, tourDistanceMetres }) {
     ),
     step(
       `${distance(Number(tourDistanceMetres))} · ${minutes(times.at(-1) - times[0])}`,
-      gettext("from the pickup to the last door"),
+      gettext("from pickup to last drop-off"),
       [...areas].join("; "),
-      due && gettext("first deadline at {time}", { time: shortTime(due) }),
+      due && gettext("first delivery due by {time}", { time: shortTime(due) }),
       minorUnits && gettext("collect {amount}", { amount: moneyOf({ ...cash[0], minorUnits: String(minorUnits) }) }),
     ),
   );
@@ -240,14 +240,14 @@ export function offerCard(offer, hasAnswers) {
     : ngettext("New job", "{count} new jobs", jobs.length);
   const title = assigned ? ngettext("New job for you", "{count} new jobs for you", jobs.length) : offered;
   return question(
-    isTour ? gettext("Tour with {count} parcels", { count }) : title,
+    isTour ? gettext("Delivery run with {count} parcels", { count }) : title,
     !assigned && expireTime,
     payText(pay),
     surgeLine(offer),
     ...(hasAnswers ? answersInCard(offer) : []),
     factList([
-      [gettext("To the pickup"), leg(pickupDistanceMetres, pickupDuration)],
-      [gettext("All stops done at"), shortTime(plan?.at(-1).expectedTime)],
+      [gettext("To pickup"), leg(pickupDistanceMetres, pickupDuration)],
+      [gettext("Finish by"), shortTime(plan?.at(-1).expectedTime)],
     ]),
     ...(isTour ? [offeredTour(offer)] : jobs.map((job) => offeredJob(job, jobs.length === 1, plan))),
     offerMap(jobs),
@@ -271,18 +271,20 @@ export function changeCard({ number, kind, change }, hasAnswers) {
       el(
         "p",
         { class: "notice warn" },
-        isHourly() ? gettext("If you accept, you hand it back.") : gettext("If you accept, you give it up unpaid."),
+        isHourly()
+          ? gettext("If you accept, this job will be taken off your route.")
+          : gettext("If you accept, you’ll lose this job and won’t be paid for it."),
       ),
     ...(hasAnswers ? answersInCard(change) : []),
     factList([
       [gettext("New trip"), trip(after)],
-      [gettext("Until now"), [trip(before), payText(before.pay.total)].filter(Boolean).join(" · ")],
+      [gettext("Original trip"), [trip(before), payText(before.pay.total)].filter(Boolean).join(" · ")],
       [gettext("Pickup from"), shortTime(after.pickupAfter)],
       [gettext("Parcels"), change.stops[0].loaded?.parcels],
       [gettext("Cash to collect"), cash ? money(cash, currencyOf(after.pay.total)) : ""],
     ]),
     el("ol", { class: "steps" }, ...routeOf(change).map((stop) => stopStep(stop))),
-    el("p", { class: "quiet" }, gettext("Declining costs you nothing.")),
+    el("p", { class: "quiet" }, gettext("No penalty for declining.")),
   );
 }
 
@@ -291,7 +293,7 @@ export function reservationOfferCard(offer) {
   const [job] = offer.jobs;
   const time = shortTime(job.pickupAfter ?? offer.makeTime);
   // There can be many reservation offers, so each map is created on demand.
-  const showMap = button(gettext("Show on the map"), () => showMap.replaceWith(offerMap([job])), { icon: "pin" });
+  const showMap = button(gettext("Show on map"), () => showMap.replaceWith(offerMap([job])), { icon: "pin" });
   return question(
     isRide(job) ? gettext("Reserve a ride for {time}?", { time }) : gettext("Reserve a job for {time}?", { time }),
     offer.expireTime,
@@ -317,13 +319,13 @@ export function reservationCard(job, isBrief = false) {
   const [title, consequence, warning] = isRide(job)
     ? [
         gettext("Ride #{number} at {time}", { number, time }),
-        gettext("Ride #{number} then goes to other drivers.", { number }),
-        gettext("Go online and confirm in time, or the ride goes to other drivers."),
+        gettext("Ride #{number} will go to another driver.", { number }),
+        gettext("Go online and confirm before time runs out, or the ride will go to another driver."),
       ]
     : [
         gettext("Job #{number} at {time}", { number, time }),
-        gettext("Job #{number} then goes to other couriers.", { number }),
-        gettext("Go online and confirm in time, or the job goes to other couriers."),
+        gettext("Job #{number} will go to another courier.", { number }),
+        gettext("Go online and confirm before time runs out, or the job will go to another courier."),
       ];
   const giveBack = () => confirmAction(gettext("Give back"), consequence, () => act("GiveBackReservation", { jobId }));
   const status =

@@ -8,14 +8,14 @@ import { addressAt } from "/assets/shared/stops.js";
 
 // Clockwise from north. Each entry describes a stop relative to the pickup, then the pickup relative to the courier.
 const DIRECTIONS = {
-  DIRECTION_NORTH: [gettext("north of the pickup"), gettext("Pickup to the north of you")],
-  DIRECTION_NORTH_EAST: [gettext("north-east of the pickup"), gettext("Pickup to the north-east of you")],
-  DIRECTION_EAST: [gettext("east of the pickup"), gettext("Pickup to the east of you")],
-  DIRECTION_SOUTH_EAST: [gettext("south-east of the pickup"), gettext("Pickup to the south-east of you")],
-  DIRECTION_SOUTH: [gettext("south of the pickup"), gettext("Pickup to the south of you")],
-  DIRECTION_SOUTH_WEST: [gettext("south-west of the pickup"), gettext("Pickup to the south-west of you")],
-  DIRECTION_WEST: [gettext("west of the pickup"), gettext("Pickup to the west of you")],
-  DIRECTION_NORTH_WEST: [gettext("north-west of the pickup"), gettext("Pickup to the north-west of you")],
+  DIRECTION_NORTH: [gettext("north of the pickup"), gettext("Pickup north of you")],
+  DIRECTION_NORTH_EAST: [gettext("north-east of the pickup"), gettext("Pickup north-east of you")],
+  DIRECTION_EAST: [gettext("east of the pickup"), gettext("Pickup east of you")],
+  DIRECTION_SOUTH_EAST: [gettext("south-east of the pickup"), gettext("Pickup south-east of you")],
+  DIRECTION_SOUTH: [gettext("south of the pickup"), gettext("Pickup south of you")],
+  DIRECTION_SOUTH_WEST: [gettext("south-west of the pickup"), gettext("Pickup south-west of you")],
+  DIRECTION_WEST: [gettext("west of the pickup"), gettext("Pickup west of you")],
+  DIRECTION_NORTH_WEST: [gettext("north-west of the pickup"), gettext("Pickup north-west of you")],
 };
 const METRES_PER_DEGREE = 111_195;
 // Pickups are rounded to about 100 m, so no direction is shown within this distance.

@@ -28,7 +28,7 @@ export function codeField() {
     autofocus: true,
   });
   return {
-    element: field(gettext("Code"), input, gettext("Ask for the 6 digits at this stop.")),
+    element: field(gettext("Code"), input, gettext("Ask for the 6-digit code at this stop.")),
     read: () => input.value,
   };
 }
@@ -123,7 +123,7 @@ export function signatureField() {
         button(gettext("Clear"), clear, { class: "plain" }),
       ),
       canvas,
-      field(gettext("Name of the person who signs"), name),
+      field(gettext("Signer’s name"), name),
     ),
     read,
   };

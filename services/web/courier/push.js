@@ -23,7 +23,7 @@ async function subscribe(test = false) {
   if (earlier && `${new Uint8Array(earlier.options.applicationServerKey)}` !== `${applicationServerKey}`)
     await earlier.unsubscribe();
   const made = await pushManager.subscribe({ userVisibleOnly: true, applicationServerKey }).catch(() => {
-    throw new Error(gettext("This browser cannot reach its push service. Try again, or use another browser."));
+    throw new Error(gettext("Couldn’t set up alerts in this browser. Try again, or use a different browser."));
   });
   const { endpoint, keys } = made.toJSON();
   await tell({
@@ -41,7 +41,7 @@ export async function unsubscribe() {
 
 async function turnOn() {
   if ((await Notification.requestPermission()) !== "granted")
-    throw new Error(gettext("This page may not show notifications. Allow them in the settings of your phone."));
+    throw new Error(gettext("Notifications are blocked. Allow them in your phone’s settings."));
   await subscribe();
   localStorage.setItem(WANTED, courierId);
   draw(true);
@@ -55,7 +55,7 @@ async function turnOff() {
 
 async function sendTest() {
   await subscribe(true);
-  toast(gettext("The alert should come within seconds."));
+  toast(gettext("You should get an alert in a few seconds."));
 }
 
 function draw(isOn) {
@@ -63,19 +63,19 @@ function draw(isOn) {
   shownAsOn = isOn;
   const action = (text, work) => button(text, attempting(problem, work));
   const help = gettext(
-    "An iPhone needs iOS 16.4 or later: choose Share, then Add to Home Screen, and open the page from there.",
+    "On an iPhone (iOS 16.4 or later), tap Share, then Add to Home Screen, and open the app from there.",
   );
   const parts = isOn
     ? [
         el(
           "div",
           { class: "halves" },
-          action(gettext("Test the alert"), sendTest),
+          action(gettext("Test alerts"), sendTest),
           action(gettext("Turn off alerts"), turnOff),
         ),
       ]
     : [
-        el("p", { class: "notice" }, gettext("Without alerts, you miss work while the phone is locked.")),
+        el("p", { class: "notice" }, gettext("Without alerts, you’ll miss jobs while your phone is locked.")),
         isSupported && action(gettext("Turn on alerts"), turnOn),
         !/Android/.test(navigator.userAgent) && el("p", { class: "quiet" }, help),
       ];

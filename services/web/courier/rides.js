@@ -33,14 +33,14 @@ export function rideFacts({ job, name, cash }) {
   const rider = name.contact || pickup.details?.contactName || job.clientName;
   const fare = cashAt(job, job.stops.at(-1));
   const hasTaximeter = usesMeter(job);
-  const amount = hasTaximeter ? gettext("by the taximeter, about {amount}", { amount: moneyOf(fare) }) : moneyOf(fare);
+  const amount = hasTaximeter ? gettext("metered, about {amount}", { amount: moneyOf(fare) }) : moneyOf(fare);
   // At the last stop, the card already shows a fixed fare in a notice.
   const hasNotice = cash && !hasTaximeter;
   return [
     [gettext("Rider"), rider],
     [gettext("Party"), describeLoad(pickup.loaded)],
     [gettext("Ordered by"), job.clientName !== rider && job.clientName],
-    [gettext("Fare to collect"), !hasNotice && (fare ? amount : gettext("none"))],
+    [gettext("Fare to collect"), !hasNotice && fare && amount],
     expensesFact(job),
   ];
 }
@@ -56,11 +56,11 @@ export const waitLine = ({ jobId, arriveTime }) =>
 function waitSentences({ freeEndTime, noShowTime }) {
   const isPast = (time) => epoch(time) <= now();
   const free = isPast(freeEndTime)
-    ? gettext("The free wait is over.")
-    : gettext("The wait is free until {time}.", { time: shortTime(freeEndTime) });
+    ? gettext("Waiting charges now apply.")
+    : gettext("Waiting charges start at {time}.", { time: shortTime(freeEndTime) });
   const noShow = isPast(noShowTime)
-    ? gettext("You can report that nobody came.")
-    : gettext("From {time}, you can report that nobody came.", { time: shortTime(noShowTime) });
+    ? gettext("You can now report a no-show.")
+    : gettext("You can report a no-show from {time}.", { time: shortTime(noShowTime) });
   return [freeEndTime !== noShowTime && free, noShowTime && noShow];
 }
 
@@ -71,7 +71,7 @@ export function updateWaits() {
     const wait = state.work.pickupWaits?.find(({ jobId }) => jobId === line.dataset.job) ?? {};
     const sentences = waitSentences(wait).filter(Boolean).join(" ");
     line.replaceChildren(
-      el("strong", {}, gettext("You have waited {duration}.", { duration: waited })),
+      el("strong", {}, gettext("You’ve been waiting {duration}.", { duration: waited })),
       el("br"),
       sentences,
     );
@@ -102,7 +102,7 @@ function askForExpense(ride) {
   };
   confirmAction(
     gettext("Add a toll or fee"),
-    gettext("The rider refunds it, and you get all of it."),
+    gettext("This is charged to the rider, and you get the full amount back."),
     add,
     el(
       "div",

@@ -313,24 +313,23 @@ function topicsOf({ jobId, intervention }) {
 }
 
 /** @param {api.Notice} notice */
-async function showNotice({ text, decisionId, device, waitingReportJobId, jobId = waitingReportJobId }) {
+async function showNotice({ text, kind, decisionId, device, waitingReportJobId, jobId = waitingReportJobId }) {
   if (device?.trouble === "DEVICE_TROUBLE_OTHER_PHONE")
-    notify(gettext("Another phone was connected for you. If it is not yours, call an operator."), "warn");
+    notify(gettext("Your account was used on another phone. If that wasn’t you, call an operator."), "warn");
   if (device) return; // GetCourier already reports a stale position
+  if (kind === "NOTICE_KIND_JOB_CHANGED") return; // showChanges describes the change
   // A review or rating notice keeps its own text, which differs from its decision's sentence.
   const decision = decisionId ? await explained(decisionId) : undefined;
+  if (kind === "NOTICE_KIND_OFFLINE" && !decision) return; // showLosses reports this, unless the courier chose it
   // The assignment card already shows who chose the courier.
   if (isHourly() && decision?.intervention?.mode === "ASSIGNMENT_MODE_OFFER") return;
   if (jobId) await loadNumbers([jobId]);
   const job = jobNumber(jobId);
   const plain = waitingReportJobId
-    ? gettext("Your report about job {job} waits for the desk, because the job had changed or left you.", { job })
+    ? gettext("Job {job} was changed or reassigned, so an operator needs to review your report.", { job })
     : text;
   const sentence = decision && !decision.review && !decision.rating ? decision.sentence : plain;
-  if (sentence.startsWith("A client has changed one of your jobs.")) return; // showChanges describes the change
-  if (sentence === "You are offline now.") return; // showLosses reports this, unless the courier chose to go offline
-  const readable = sentence.replace(/ To [^.]*call ContestDecision\.$/, "");
-  notify(readable, "info", waitingReportJobId ? {} : { decisionId, ...topicsOf(decision ?? { jobId }) });
+  notify(sentence, "info", waitingReportJobId ? {} : { decisionId, ...topicsOf(decision ?? { jobId }) });
 }
 
 /** Return whether the current or most recent shift is paid by the hour. */
@@ -341,8 +340,8 @@ function showClosed({ offerId, outcome }) {
   if (outcome === "OFFER_OUTCOME_TIMED_OUT")
     notify(
       isHourly()
-        ? gettext("You did not confirm a job, so it went back to the desk.")
-        : gettext("An offer has timed out. That costs you nothing."),
+        ? gettext("You didn’t confirm a job in time, so it went back to dispatch.")
+        : gettext("An offer expired. There’s no penalty."),
     );
   if (outcome === "OFFER_OUTCOME_WITHDRAWN" && isOnline())
     notify(
@@ -350,7 +349,7 @@ function showClosed({ offerId, outcome }) {
       "info",
       topicsOf(reasons.get(offerId) ?? {}),
     );
-  if (outcome === "OFFER_OUTCOME_TAKEN") notify(gettext("Somebody else has accepted the offer first."));
+  if (outcome === "OFFER_OUTCOME_TAKEN") notify(gettext("Someone else accepted the offer first."));
 }
 
 /** @param {api.Job} job */
@@ -393,7 +392,7 @@ function showLosses(work, sent) {
     notify(lossOf({ jobId, number, kind }), "warn", { jobIds: [jobId], cause });
   }
   if (isOnShift() && !isClosing() && work.courier?.state === "COURIER_STATE_OFFLINE")
-    notify(gettext("Your shift has ended. Go online to work again."), "warn", { cause });
+    notify(gettext("Your shift has ended. Go online to start a new one."), "warn", { cause });
 }
 
 /** @param {api.GetCourierResponse} work */
@@ -410,7 +409,7 @@ function showRefusal({ hasWrongCode, label, method }, problem) {
   if (hasWrongCode || method === "GoOffline") return; // the shift has ended or is ending anyway, as requested
   if (method === "ChooseNextStop") return notify(`${label}: ${problem.message}`, "warn");
   notify(
-    gettext("The server refused your report “{report}”: {reason}. If you did this work, call an operator.", {
+    gettext("Your report “{report}” was rejected: {reason}. If you did the work, call an operator.", {
       report: label,
       reason: problem.message,
     }),

@@ -28,7 +28,7 @@ import { etaOf, HANDOVER, isRide, RETURN, stopName, stopOf } from "/assets/share
 /** @import { RouteStop } from "/assets/courier/shift.js" */
 /** @import { DescribedStop } from "/assets/courier/visits.js" */
 
-const REFUSED = gettext("The goods are refused");
+const REFUSED = gettext("Delivery refused");
 const CODE = "PROOF_KIND_CODE";
 const PHOTO = "PROOF_KIND_PHOTO";
 const PROOFS = {
@@ -121,7 +121,7 @@ function otherCash({ job }, label, opened = () => {}) {
   const open = () => {
     element.replaceWith(
       field(gettext("Cash taken in {currency}", { currency: currency.code }), amount),
-      field(gettext("Why this amount?"), reason),
+      field(gettext("Reason for this amount"), reason),
     );
     amount.focus();
     opened();
@@ -162,7 +162,7 @@ async function askToFinish(visit) {
   const ticked = tickedOf(visit);
   const plain = ticked.filter(isPlain);
   const [stop] = ticked;
-  if (!stop) throw new Error(gettext("Tick the jobs that you have picked up."));
+  if (!stop) throw new Error(gettext("Tick the jobs you’ve picked up."));
   if (plain.length) await reportStep(plain, stop.end, ending(stop), shownCash());
   else askForProof(stop, (proof, cash) => finish(stop, proof, cash));
 }
@@ -174,7 +174,7 @@ async function askToFinish(visit) {
 export function askForProof(stop, done) {
   if (stop.isRide && stop.isLast) return askForFare(stop.jobId);
   const proof = stop.proof ? PROOFS[stop.proof][1]() : null;
-  const cash = otherCash(stop, stop.cash ? gettext("Another amount") : gettext("I took cash"), () =>
+  const cash = otherCash(stop, stop.cash ? gettext("Other amount") : gettext("I took cash"), () =>
     confirm.replaceChildren(stop.end[1]),
   );
   const problem = errorLine();
@@ -216,14 +216,17 @@ function askForFare(jobId, isInCar = false) {
 function askToEndHere(stop) {
   const problem = errorLine();
   const onsubmit = attempting(problem, async () => {
-    if (!place.position) throw new Error(gettext("The phone has no position. Ask an operator to move the drop-off."));
+    if (!place.position)
+      throw new Error(gettext("Your location is unavailable. Ask an operator to change the drop-off."));
     await outbox.addPosition(place.position);
     await reprice(stop, gettext("End here"), { endsHere: true });
     await sync();
     dialog.close();
     askForFare(stop.jobId);
   });
-  const sentence = gettext("The ride ends where you are now. Fare and pay follow the trip that you have made.");
+  const sentence = gettext(
+    "The ride will end at your current location. The fare and your pay will be based on the trip so far.",
+  );
   const confirm = el("button", { class: "primary large" }, gettext("End here"));
   const dialog = openDialog(jobName(stop), el("form", { onsubmit }, el("p", {}, sentence), problem, confirm), "narrow");
 }
@@ -249,20 +252,20 @@ function otherEndings(stop) {
 function failuresAtPickup(stop) {
   const [cancelled, cannotDo, givenUp] = stop.isRide
     ? [
-        gettext("The ride is cancelled, if you have waited long enough."),
-        gettext("I cannot do this ride"),
-        gettext("It goes to another driver, and counts as given up."),
+        gettext("If you’ve waited long enough, the ride will be cancelled."),
+        gettext("I can’t do this ride"),
+        gettext("The ride will go to another driver and count as abandoned."),
       ]
     : [
-        gettext("The job is cancelled, if you have waited long enough."),
-        gettext("I cannot do this job"),
-        gettext("It goes to another courier, and counts as given up."),
+        gettext("If you’ve waited long enough, the job will be cancelled."),
+        gettext("I can’t do this job"),
+        gettext("The job will go to another courier and count as abandoned."),
       ];
   return [
-    state.policy.hasNoShows && stop.hasArrived && [gettext("Nobody came"), cancelled, "NO_SHOW", "ends job"],
+    state.policy.hasNoShows && stop.hasArrived && [gettext("No-show"), cancelled, "NO_SHOW", "ends job"],
     [
       cannotDo,
-      isHourly() ? gettext("You hand it back. It does not count against you.") : givenUp,
+      isHourly() ? gettext("The job will go back to dispatch. This won’t count against you.") : givenUp,
       "FAILED",
       "ends job",
     ],
@@ -278,14 +281,14 @@ function failuresAt(stop) {
 
   const canFail = stop.purpose !== HANDOVER;
   const [goesOn, cannotFinish] = stop.isRide
-    ? [gettext("The ride goes on without it."), gettext("I cannot finish this ride")]
-    : [gettext("The job goes on without it."), gettext("I cannot finish this job")];
-  const leaveOut = [gettext("I cannot serve this stop"), goesOn, "FAILED", "ends stop"];
+    ? [gettext("The ride will continue without this stop."), gettext("I can’t finish this ride")]
+    : [gettext("The job will continue without this stop."), gettext("I can’t finish this job")];
+  const leaveOut = [gettext("I can’t make this stop"), goesOn, "FAILED", "ends stop"];
   const giveUp = (consequence) => [cannotFinish, consequence, "FAILED", "ends job", WHOLE_JOB];
   if (stop.isRide)
     return [
       canFail && !stop.isLast && leaveOut,
-      giveUp(gettext("The ride ends as failed. Call an operator if the rider needs another car.")),
+      giveUp(gettext("The ride will be marked as failed. Call an operator if the rider needs another car.")),
     ];
 
   const isDoor = canFail && stop.purpose !== RETURN;
@@ -293,18 +296,20 @@ function failuresAt(stop) {
     canFail && [
       gettext("Nobody is there"),
       isDoor
-        ? gettext("A second attempt or the return can follow. The page shows it when it is connected.")
-        : gettext("You keep the goods, and the desk sees it."),
+        ? gettext(
+            "You may need to try again or return the goods. You’ll see the next step as soon as you have a connection.",
+          )
+        : gettext("Keep the goods for now. Dispatch will be told."),
       "FAILED",
       ending(stop),
       { nobodyThere: true },
     ],
     isDoor && !stop.isLast && leaveOut,
-    isDoor && stop.isLast && [REFUSED, gettext("You bring them back."), "FAILED", ending(stop)],
-    giveUp(gettext("You keep the goods or bring them back, and the desk sees it.")),
+    isDoor && stop.isLast && [REFUSED, gettext("You’ll need to return the goods."), "FAILED", ending(stop)],
+    giveUp(gettext("Hold on to the goods or return them. Dispatch will be told.")),
     [
       gettext("I no longer have the goods"),
-      gettext("The job ends as failed. Write below where they are."),
+      gettext("The job will be marked as failed. Tell us below where the goods are."),
       "FAILED",
       "ends job",
       GOODS_LEFT,
@@ -326,7 +331,7 @@ function askForFailure(stop) {
   const problem = errorLine();
   const onsubmit = attempting(problem, async ({ target }) => {
     const [label, , step, effect, more] = failures[Number(new FormData(target).get("failure"))];
-    if (more?.goodsLeft && !reason.value.trim()) throw new Error(gettext("Write where the goods are."));
+    if (more?.goodsLeft && !reason.value.trim()) throw new Error(gettext("Tell us where the goods are."));
     const content = await photo?.read();
     if (content) await addProof(stop, PHOTO, content);
     // The reason is the only thing that distinguishes refused goods from other failures.
@@ -351,12 +356,12 @@ function askForFailure(stop) {
     cash.element,
     problem,
     el("button", { class: "primary large" }, gettext("Report")),
-    !stop.cash && stop.hasArrived && button(gettext("The stop is done, but with cash"), served),
+    !stop.cash && stop.hasArrived && button(gettext("Finish stop and record cash"), served),
   );
   const { number } = stop.job;
   const title = stop.isRide
-    ? gettext("A problem with ride #{number}", { number })
-    : gettext("A problem with job #{number}", { number });
+    ? gettext("Problem with ride #{number}", { number })
+    : gettext("Problem with job #{number}", { number });
   const dialog = openDialog(title, form, "narrow");
 }
 
@@ -513,7 +518,7 @@ export function visitCard(visit) {
   card.append(...parts.filter(Boolean));
   if (stop.isRide && !stop.isPickup && stop.purpose !== HANDOVER) card.append(otherEndings(stop));
   if (!isAlone) {
-    card.append(el("p", { class: "quiet" }, gettext("Untick the jobs that are not ready.")));
+    card.append(el("p", { class: "quiet" }, gettext("Untick any jobs that aren’t ready.")));
     card.append(...visit.toSorted((a, b) => a.job.number - b.job.number).map(row));
   }
   return card;
@@ -531,7 +536,9 @@ function headingOf(visit) {
     el("h2", { class: "address" }, name.address),
   ];
   if (place.approximate) {
-    const warning = gettext("The map lacks this house. The navigation ends nearby, so look for the address.");
+    const warning = gettext(
+      "This exact address isn’t on the map. Navigation will get you close, then look for the house number.",
+    );
     parts.push(el("p", { class: "notice warn" }, warning));
   }
   return parts;
@@ -592,18 +599,24 @@ export function wrongCodeCard({ key, label, phone }) {
   const onsubmit = attempting(problem, async () => {
     await outbox.correctCode(entry(), code.read());
     await sync();
-    if (entry()?.hasWrongCode) throw new Error(gettext("This code is wrong too."));
+    if (entry()?.hasWrongCode) throw new Error(gettext("That code is also incorrect."));
   });
   const discard = attempting(problem, async () => {
     await outbox.discard(entry());
-    toast(gettext("The stop is open again."));
+    toast(gettext("The stop is back on your route."));
     await sync();
   });
   return el(
     "form",
     { class: "card question bad", onsubmit, "aria-label": gettext("Wrong code") },
     el("h2", {}, gettext("Wrong code")),
-    el("p", {}, gettext("Your report “{report}” waits for the right code. It keeps its time.", { report: label })),
+    el(
+      "p",
+      {},
+      gettext("Enter the correct code to send “{report}”. The original time will still be recorded.", {
+        report: label,
+      }),
+    ),
     code.element,
     problem,
     el(
@@ -611,7 +624,7 @@ export function wrongCodeCard({ key, label, phone }) {
       { class: "buttons" },
       el("button", { class: "primary" }, gettext("Send again")),
       phone && callLink(phone, gettext("Call")),
-      button(gettext("Undo the report"), discard),
+      button(gettext("Undo report"), discard),
     ),
   );
 }

@@ -7,24 +7,24 @@ export const trackerSection = (courierId) =>
   keySection({
     personId: courierId,
     role: "courier",
-    title: gettext("Positions with a locked phone"),
+    title: gettext("Background location"),
     text: gettext(
-      "The free apps Traccar Client and OsmAnd can send your position in the background. The server accepts it only while you are online. A new address replaces the old one.",
+      "The free apps Traccar Client and OsmAnd can share your location in the background. It’s only accepted while you’re online. Creating a new URL replaces the old one.",
     ),
-    action: gettext("Create an address"),
+    action: gettext("Create a URL"),
     explain: (key) => [
       copyField(
         "Traccar Client",
         `${location.origin}/osmand/${key}`,
         gettext(
-          "Enter it as the server URL. Choose the highest accuracy, a distance of 0 and an interval of 15 seconds, and turn stop detection off.",
+          "Enter this as the server URL. Set accuracy to highest, distance to 0 and interval to 15 seconds, then turn off stop detection.",
         ),
       ),
       copyField(
         "OsmAnd",
         `${location.origin}/osmand/${key}?lat={0}&lon={1}&timestamp={2}&accuracy={3}`,
         gettext(
-          "Enter it under Trip recording, Online tracking. Choose an interval of 15 seconds, and start a recording.",
+          "Enter this under Trip recording > Online tracking. Set the interval to 15 seconds, then start recording.",
         ),
       ),
     ],

@@ -91,7 +91,7 @@ export function openAction(action, about) {
         ),
       );
       effects.classList.toggle("warn", accepted.length + warnings.length > 0);
-      problem.textContent = results.length ? "" : gettext("Nothing matches.");
+      problem.textContent = results.length ? "" : gettext("No matches.");
       allow(results.some((result) => !result.error));
     } catch (error) {
       if (own === previews) {
@@ -115,7 +115,7 @@ export function openAction(action, about) {
     if (!form.reportValidity()) return;
     if (!text) {
       reason.focus();
-      throw new Error(gettext("Choose a reason, or write one."));
+      throw new Error(gettext("Choose or enter a reason."));
     }
     /** @type {api.InterventionResult[]} */
     const results = action.method
@@ -133,7 +133,7 @@ export function openAction(action, about) {
       return;
     }
     form.replaceWith(
-      el("p", { role: "status" }, gettext("Done, except for these:")),
+      el("p", { role: "status" }, gettext("Done, with these exceptions:")),
       el("ul", { class: "effects notice warn" }, ...refused.map((sentence) => el("li", {}, sentence))),
     );
   }
@@ -145,9 +145,9 @@ export function openAction(action, about) {
   const submit = el("button", { class: !usual.length && "primary" }, gettext("Confirm"));
   const confirmations = [...usual, submit];
   const written = field(
-    usual.length ? gettext("Or write the reason") : gettext("Reason"),
+    usual.length ? gettext("Or enter a reason") : gettext("Reason"),
     reason,
-    gettext("The people concerned can read it."),
+    gettext("Visible to the people involved."),
   );
   written.children[0].after(el("div", { class: "joined" }, reason, submit));
   effects.classList.add("notice");

@@ -58,7 +58,7 @@ const isoTime = (typed) => timestamp(typedTime(typed));
 export function refund() {
   const amount = el("input", AMOUNT);
   return {
-    controls: [field(amountLabel(), amount, gettext("Empty: everything that the client has paid."))],
+    controls: [field(amountLabel(), amount, gettext("Leave blank for a full refund."))],
     values: () => (amount.value.trim() ? { refundMinorUnits: minorUnitsOf(amount.value) } : { refundAll: true }),
   };
 }
@@ -84,7 +84,7 @@ export function adjustment({ recentJobs = [] }) {
 
 const PERSON_PAYS = "PAYMENT_DIRECTION_PERSON_PAYS";
 const referenceField = (input) =>
-  field(gettext("Reference"), input, gettext("The number of the payment, invoice or receipt. Do not write names."));
+  field(gettext("Reference"), input, gettext("Payment, invoice or receipt number. Don’t include names."));
 
 /**
  * Create the fields for a payment's account, direction and amount. If `release` is set, the amount is written off.
@@ -104,7 +104,7 @@ export function settlement({ account: { accounts }, title }, release) {
   return {
     controls: [
       field(gettext("Account"), account),
-      field(release ? gettext("Which payment is written off?") : gettext("Who pays?"), direction),
+      field(release ? gettext("Which payment do you want to write off?") : gettext("Who pays?"), direction),
       field(amountLabel(), amount),
       !release && referenceField(reference),
     ],
@@ -178,7 +178,7 @@ export function fault() {
     ["FAULT_COURIER", gettext("the courier")],
   ]);
   return {
-    controls: [field(gettext("Who is at fault?"), who, gettext("Fee and compensation depend on it."))],
+    controls: [field(gettext("Who is at fault?"), who, gettext("This determines any fee and compensation."))],
     values: () => ({ fault: /** @type {api.Fault} */ (who.value) }),
   };
 }
@@ -187,9 +187,7 @@ export function fault() {
 export function delay() {
   const later = el("input", { type: "number", min: 0, max: 43_200 });
   return {
-    controls: [
-      field(gettext("Move its times by, in minutes"), later, gettext("Required if the end of a window has passed.")),
-    ],
+    controls: [field(gettext("Postpone by (minutes)"), later, gettext("Required if a time window has already ended."))],
     values: () => ({ delay: `${Number(later.value) * 60}s` }),
   };
 }
@@ -198,7 +196,7 @@ export function delay() {
 export function notice() {
   const text = el("textarea", { rows: 2, maxlength: 400, required: true, autofocus: true });
   return {
-    controls: [field(gettext("Notice"), text, gettext("The courier reads it in the app."))],
+    controls: [field(gettext("Notice"), text, gettext("The courier will see this in the app."))],
     values: () => ({ notice: text.value.replaceAll(/\s+/g, " ") }),
   };
 }
@@ -224,7 +222,7 @@ function courierChoice({ courier, jobs: [job] = [courier], courierId = "", candi
     ].filter(Boolean),
   );
   const typed = el("input", { autocomplete: "off", spellcheck: "false" });
-  const other = field(gettext("Id of the courier"), typed);
+  const other = field(gettext("Courier ID"), typed);
   const show = () => {
     other.hidden = select.value !== OTHER;
     typed.required = !other.hidden;
@@ -265,7 +263,7 @@ export function assignment(about, mustAgree = false) {
         "label",
         { class: "check", hidden: mustAgree },
         agreed,
-        gettext("The courier has agreed, and gets the job without an offer"),
+        gettext("The courier already agreed, so skip the offer"),
       ),
       how,
     ],
@@ -289,13 +287,15 @@ export function handover(about) {
   const { controls, values } = assignment(about, true);
   const isKept = about.jobs?.some((job) => job.kept);
   const where = placeField(
-    isKept ? gettext("Where are the goods?") : gettext("Where? Empty: where the present courier is"),
+    isKept
+      ? gettext("Where are the goods?")
+      : gettext("Meeting place (leave blank for the current courier’s location)"),
   );
   return {
     controls: [...controls, where.control],
     values: (accepted) => ({ ...values(accepted), handoverPlace: where.place() }),
     refusals: {
-      PLACE_REQUIRED: gettext("Enter a meeting place. The courier may be at home, and clients see the place."),
+      PLACE_REQUIRED: gettext("Enter a meeting place. Clients can see this location, and the courier may be at home."),
     },
   };
 }
@@ -350,7 +350,7 @@ export function correctedCash({ jobs: [job] }) {
       field(
         gettext("Cash taken in {currency}", { currency: market.currency.code }),
         cash,
-        gettext("The whole amount, not the difference."),
+        gettext("Enter the full amount, not the difference."),
       ),
     ],
     values: () => ({ correction: { stop: Number(which.value), cashMinorUnits: minorUnitsOf(cash.value) } }),
@@ -374,7 +374,7 @@ export function correctedFare({ jobs: [job] }) {
       field(
         gettext("Fare in {currency}", { currency: market.currency.code }),
         fare,
-        gettext("The whole fare, without expenses and tips. The driver’s pay follows in proportion."),
+        gettext("Enter the full fare, excluding expenses and tips. The driver’s pay is adjusted proportionally."),
       ),
     ],
     values: () => ({ correction: { fareMinorUnits: minorUnitsOf(fare.value) } }),
@@ -392,8 +392,8 @@ export function charge({ jobs: [job] }) {
   const pay = el("input", AMOUNT);
   return {
     controls: [
-      field(amountLabel(), amount, gettext("It includes tax.")),
-      job.assignTime && !job.paidByHour && field(gettext("The courier’s part (optional)"), pay),
+      field(amountLabel(), amount, gettext("Includes tax.")),
+      job.assignTime && !job.paidByHour && field(gettext("Courier’s share (optional)"), pay),
     ],
     values: () => ({
       correction: { chargeMinorUnits: minorUnitsOf(amount.value), payMinorUnits: minorUnitsOf(pay.value) },
@@ -403,7 +403,7 @@ export function charge({ jobs: [job] }) {
 
 /** @returns {Fields} */
 export function goodsPlace() {
-  const where = placeField(gettext("Where are the goods? Empty: at the pickup"));
+  const where = placeField(gettext("Where are the goods? Leave blank if at the pickup"));
   return { controls: [where.control], values: () => ({ correction: { goodsPlace: where.place() } }) };
 }
 
@@ -424,7 +424,7 @@ export function completion({ jobs: [job] }) {
   const meterField = field(
     gettext("Amount on the taximeter, in {currency}", { currency: market.currency.code }),
     meter,
-    gettext("Empty: the fare stays as it is."),
+    gettext("Leave blank to keep the current fare."),
   );
   meterField.hidden = true;
   if (job.kind === "JOB_KIND_RIDE" && !job.hasAgreedFare) {
@@ -436,13 +436,13 @@ export function completion({ jobs: [job] }) {
   const time = el("input", { type: "datetime-local" });
   return {
     controls: [
-      field(gettext("What is done?"), done),
-      field(gettext("When?"), time, gettext("Empty: now, without pay or fare for waiting.")),
+      field(gettext("What was completed?"), done),
+      field(gettext("When?"), time, gettext("Leave blank to use the current time. No waiting pay or charges apply.")),
       meterField,
       field(
         gettext("Cash taken in {currency}", { currency: market.currency.code }),
         cash,
-        gettext("Empty: the amount due."),
+        gettext("Leave blank to use the amount due."),
       ),
     ],
     values: () => {
@@ -473,7 +473,7 @@ export function pause() {
     value: text(market.time + 3600),
   });
   return {
-    controls: [field(gettext("Until"), until, gettext("At most 31 days. Jobs that are placed already continue."))],
+    controls: [field(gettext("Until"), until, gettext("Up to 31 days. Existing jobs aren’t affected."))],
     values: () => ({ untilTime: isoTime(until.value) }),
   };
 }
@@ -498,11 +498,11 @@ export function documents({ admission }) {
       { class: "document fields" },
       field(gettext("Document"), el("input", { required: true, value: kind.replaceAll("_", " ") })),
       field(
-        gettext("Number or place"),
+        gettext("Reference number or file location"),
         el("input", { required: true, maxlength: 200, value: reference, autocomplete: "off" }),
       ),
       field(
-        gettext("Last day, if it expires"),
+        gettext("Valid until (optional)"),
         el("input", { type: "date", max: "2199-12-31", value: expireTime && localDate(epoch(expireTime)) }),
       ),
       button(gettext("Remove this document"), () => row.remove()),

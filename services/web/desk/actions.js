@@ -65,15 +65,15 @@ const canReturn = (about) => isMissed(about) && hasOnlyFollowUps(about.jobs[0]);
 /** Return whether ListCandidates can compare couriers for a job. */
 export const hasCandidates = (job) => oneIn([...WAITING, ...TAKEN])({ jobs: [job] });
 
-const CLIENT_ASKED = gettext("The client asked for it");
-const COURIER_ASKED = gettext("The courier asked for it");
-const NO_CONTACT = gettext("The courier cannot be reached");
-const BREAKDOWN = gettext("The vehicle has broken down");
-const MISTAKE = gettext("It was entered by mistake");
+const CLIENT_ASKED = gettext("Requested by the client");
+const COURIER_ASKED = gettext("Requested by the courier");
+const NO_CONTACT = gettext("Can’t reach the courier");
+const BREAKDOWN = gettext("The vehicle broke down");
+const MISTAKE = gettext("Entered by mistake");
 const NO_COURIER = gettext("No courier is available");
 const WRONG_ADDRESS = gettext("The address was wrong");
-const NO_RECIPIENT = gettext("The recipient cannot be reached");
-const CHOICE = [gettext("It fits this courier’s route"), gettext("It is urgent"), COURIER_ASKED];
+const NO_RECIPIENT = gettext("Can’t reach the recipient");
+const CHOICE = [gettext("It’s on this courier’s route"), gettext("It’s urgent"), COURIER_ASKED];
 const CANCELLING = [CLIENT_ASKED, MISTAKE, NO_COURIER];
 
 // Action tables are keyed by intervention kind. Each action has a name, a precondition, extra form fields and preset
@@ -99,7 +99,7 @@ export const CHOICES_OF_COURIER = {
     name: gettext("Hand over to another courier"),
     possible: someIn(["PICKED_UP"]),
     fields: handover,
-    reasons: [BREAKDOWN, COURIER_ASKED, gettext("The shift has ended")],
+    reasons: [BREAKDOWN, COURIER_ASKED, gettext("The shift is over")],
   },
 };
 /** @type {Record<string, Action>} */
@@ -136,13 +136,13 @@ const JOB_ACTIONS = {
     kind: "RECORD_STEP",
     possible: ({ jobs }) => jobs.length === 1 && hasGoodsAboard(jobs[0]),
     fields: () => ({
-      controls: [el("p", {}, gettext("Write in the reason where the goods are."))],
+      controls: [el("p", {}, gettext("In your reason, say where the goods are now."))],
       values: () => ({ completion: { step: "PROGRESS_STEP_FAILED" } }),
     }),
     reasons: [
-      gettext("The goods are in the depot"),
+      gettext("The goods are at the depot"),
       gettext("The goods are damaged or lost"),
-      gettext("The client does not want the goods back"),
+      gettext("The client doesn’t want the goods back"),
     ],
   },
   ...CHOICES_OF_COURIER,
@@ -160,13 +160,13 @@ const JOB_ACTIONS = {
   RETRY_MATCHING: {
     name: gettext("Try all couriers again"),
     possible: someIn(["QUEUED"]),
-    reasons: [gettext("It has waited too long")],
+    reasons: [gettext("It’s been waiting too long")],
   },
-  REQUEUE_JOB: { name: gettext("Queue again"), possible: someIn(["EXPIRED"]), fields: delay, reasons: [CLIENT_ASKED] },
+  REQUEUE_JOB: { name: gettext("Requeue"), possible: someIn(["EXPIRED"]), fields: delay, reasons: [CLIENT_ASKED] },
   COMPLETE_JOB: {
-    name: gettext("Complete for the courier"),
+    name: gettext("Mark as completed"),
     fields: completion,
-    reasons: [gettext("The courier’s phone is dead"), gettext("The recipient has confirmed it")],
+    reasons: [gettext("The courier’s phone is dead"), gettext("Confirmed by the recipient")],
     possible: (about) =>
       oneIn([...TAKEN, "PICKED_UP"])(about) ||
       (oneIn(["FAILED", "CANCELLED"])(about) &&
@@ -185,28 +185,28 @@ const JOB_ACTIONS = {
     name: gettext("Refund the client"),
     possible: someIn(ENDED),
     fields: refund,
-    reasons: [gettext("It came too late"), gettext("The goods were damaged")],
+    reasons: [gettext("It arrived too late"), gettext("The goods were damaged")],
   },
   CORRECT_CASH: {
     name: gettext("Correct the cash"),
     possible: (about) => oneIn(ENDED)(about) && about.jobs[0].assignTime,
     fields: correctedCash,
-    reasons: [MISTAKE, gettext("The cash was counted again")],
+    reasons: [MISTAKE, gettext("The cash was recounted")],
   },
   CORRECT_FARE: {
     name: gettext("Correct the fare"),
     possible: (about) => oneIn(["COMPLETED"])(about) && about.jobs[0].kind === "JOB_KIND_RIDE",
     fields: correctedFare,
-    reasons: [MISTAKE, gettext("The ride ended at another place")],
+    reasons: [MISTAKE, gettext("The ride ended somewhere else")],
   },
   ADD_CHARGE: {
     name: gettext("Add a charge"),
     possible: oneIn(ENDED),
     fields: charge,
-    reasons: [gettext("A long wait"), gettext("Additional work")],
+    reasons: [gettext("Long wait"), gettext("Additional work")],
   },
   TAKE_BACK_DELIVERY: {
-    name: gettext("Take back “Delivered”"),
+    name: gettext("Undo delivery"),
     possible: ({ jobs: [job, other] }) =>
       !other && job.kind === "JOB_KIND_DELIVERY" && job.outcome === "JOB_OUTCOME_DELIVERED",
     fields: goodsPlace,
@@ -248,21 +248,21 @@ const SERIES_ACTIONS = {
 const TOUR_ACTIONS = { ASSIGN_JOB: { ...CHOICES_OF_COURIER.ASSIGN_JOB, name: gettext("Give the tour to a courier") } };
 /** @type {Action} */
 const ADMIT_COURIER = {
-  name: gettext("Admit"),
+  name: gettext("Approve"),
   method: "AdmitCourier",
   fields: documents,
-  reasons: [gettext("The documents are checked")],
+  reasons: [gettext("Documents verified")],
 };
-const SEND_NOTICE = { name: gettext("Send a notice"), fields: notice, reasons: [gettext("Information for the shift")] };
+const SEND_NOTICE = { name: gettext("Send a notice"), fields: notice, reasons: [gettext("Shift update")] };
 const END_SHIFT = { name: gettext("End the shift"), reasons: [COURIER_ASKED, NO_CONTACT] };
 const HAND_OVER_ROUTE = {
   name: gettext("Give the route to another courier"),
   fields: handover,
-  reasons: [gettext("The courier cannot go on"), BREAKDOWN, NO_CONTACT],
+  reasons: [gettext("The courier can’t continue"), BREAKDOWN, NO_CONTACT],
 };
 const MARK_RESOLVED = {
   name: gettext("Mark as resolved"),
-  reasons: [gettext("Cleared up by phone"), gettext("Nothing needs to be done")],
+  reasons: [gettext("Resolved by phone"), gettext("No action needed")],
 };
 /** @type {Record<string, Action>} */
 const COURIER_ACTIONS = {
@@ -276,13 +276,13 @@ const COURIER_ACTIONS = {
     subject: ({ courier }) => ({ personId: courier.courierId }),
     possible: ({ balance }) => cashHeld(balance) > 0n,
     fields: cashHandedIn,
-    reasons: [gettext("End of the shift")],
+    reasons: [gettext("End of shift")],
   },
   SEND_NOTICE,
   ADJUST_PAY: {
-    name: gettext("Pay more"),
+    name: gettext("Add pay"),
     fields: adjustment,
-    reasons: [gettext("A long wait"), gettext("Additional work")],
+    reasons: [gettext("Long wait"), gettext("Additional work")],
   },
   END_SHIFT: { ...END_SHIFT, possible: ({ courier }) => courier.state !== "COURIER_STATE_OFFLINE" },
   ADMIT_COURIER: { ...ADMIT_COURIER, possible: ({ admission }) => !admission },
@@ -292,23 +292,23 @@ const COURIER_ACTIONS = {
     possible: ({ admission }) => admission,
   },
   SUSPEND_ADMISSION: {
-    name: gettext("Suspend the admission"),
+    name: gettext("Request suspension"),
     method: "SuspendAdmission",
     possible: ({ admission }) => admission,
-    effect: gettext("A reviewer decides. Until then, nothing changes for the courier."),
+    effect: gettext("A reviewer will decide. Until then, nothing changes for the courier."),
   },
 };
 const GROUP_ACTIONS = { SEND_NOTICE, END_SHIFT: { ...END_SHIFT, name: gettext("End the shifts") } };
 /** @type {Record<string, Action>} */
 const CLIENT_ACTIONS = {
   SET_LIMITS: {
-    name: gettext("Change the limits"),
+    name: gettext("Change limits"),
     method: "SetClientLimits",
     fields: limits,
     reasons: [CLIENT_ASKED],
   },
   RESET_LIMITS: {
-    name: gettext("Use the policy’s limits"),
+    name: gettext("Reset to default limits"),
     method: "SetClientLimits",
     possible: ({ status }) => Object.keys(status.ownLimits ?? {}).length,
     fields: () => ({ controls: [], values: () => ({ resetLimits: true }) }),
@@ -341,10 +341,10 @@ const ZONE_ACTIONS = {
     reasons: [gettext("Bad weather"), NO_COURIER],
   },
   RESUME_INTAKE: {
-    name: gettext("Accept new jobs again"),
+    name: gettext("Resume new jobs"),
     method: "ResumeIntake",
     possible: (about) => about.pause,
-    reasons: [gettext("The problem is over")],
+    reasons: [gettext("Problem resolved")],
   },
   CANCEL_JOB: {
     name: gettext("Cancel waiting jobs"),

@@ -10,38 +10,38 @@ import { ring } from "/assets/shared/sound.js";
 // The [name, subject type, tone] of each kind of attention item.
 const KINDS = {
   stale_rounds: [gettext("no matching rounds"), "", "bad"],
-  quarantined: [gettext("set aside after an error"), "", "bad"],
-  alert: [gettext("firing alert"), "", "bad"],
+  quarantined: [gettext("skipped after an error"), "", "bad"],
+  alert: [gettext("active alert"), "", "bad"],
   lost_contact: [gettext("no contact"), "job", "bad"],
   late_report: [gettext("late report"), "job", "bad"],
-  cash_difference: [gettext("cash differs"), "job", "warn"],
+  cash_difference: [gettext("cash mismatch"), "job", "warn"],
   nobody_there: [gettext("nobody there"), "job", "bad"],
   not_delivered: [gettext("not delivered"), "job", "bad"],
-  failed_ride: [gettext("ride broken off"), "job", "warn"],
+  failed_ride: [gettext("ride ended early"), "job", "warn"],
   handed_back: [gettext("handed back"), "job", "bad"],
-  unserved_booking: [gettext("booking without a courier"), "job", "bad"],
+  unserved_booking: [gettext("unassigned booking"), "job", "bad"],
   expired_booking: [gettext("booking expired"), "job", "bad"],
   no_vehicle: [gettext("no suitable vehicle"), "job", "bad"],
   planned_late: [gettext("will be late"), "job", "warn"],
-  courier_waits: [gettext("courier waits"), "job", "warn"],
-  awaits_courier: [gettext("waits for its courier"), "job", "warn"],
+  courier_waits: [gettext("courier waiting"), "job", "warn"],
+  awaits_courier: [gettext("waiting for courier"), "job", "warn"],
   late_pickup: [gettext("late for pickup"), "job", "bad"],
   stuck_job: [gettext("stuck"), "job", "bad"],
   unconfirmed: [gettext("not confirmed"), "job", "bad"],
   proposal: [gettext("proposed"), "job", "warn"],
   late_job: [gettext("late"), "job", "bad"],
   long_wait: [gettext("long wait"), "job", "warn"],
-  goods_kept: [gettext("goods wait"), "job", "warn"],
+  goods_kept: [gettext("goods waiting"), "job", "warn"],
   shift_to_check: [gettext("shift to check"), "courier", "warn"],
   router_down: [gettext("router down or slow"), "", "warn"],
   backup: [gettext("no recent backup"), "", "bad"],
   low_disk: [gettext("low disk space"), "", "bad"],
-  clock_skew: [gettext("wrong clock"), "", "bad"],
+  clock_skew: [gettext("clock out of sync"), "", "bad"],
   restored: [gettext("restored from a backup"), "", "warn"],
   review_due: [gettext("review due"), "review", "warn"],
-  postponed_erasure: [gettext("erasure that waits"), "account", "warn"],
+  postponed_erasure: [gettext("erasure pending"), "account", "warn"],
   doubtful_rate: [gettext("pay rate to check"), "", "warn"],
-  stale_position: [gettext("no position"), "courier", "warn"],
+  stale_position: [gettext("no location"), "courier", "warn"],
 };
 const TITLE = document.title;
 
@@ -68,15 +68,15 @@ function namedBy(job, courier) {
 function stateOf({ jobs, couriers, accepting, attention }) {
   const waiting = (jobs.queued ?? 0) + (jobs.offered ?? 0);
   const count = total(attention);
-  if (!accepting) return [gettext("the market accepts no calls"), "bad"];
+  if (!accepting) return [gettext("market isn’t accepting requests"), "bad"];
   if (waiting && !total(couriers))
     return [
-      ngettext("{count} job waits, and no courier is online", "{count} jobs wait, and no courier is online", waiting),
+      ngettext("{count} job waiting, no couriers online", "{count} jobs waiting, no couriers online", waiting),
       "bad",
     ];
   if (!count) return [gettext("no problems"), "good"];
   return [
-    ngettext("{count} thing needs attention", "{count} things need attention", count),
+    ngettext("{count} item needs attention", "{count} items need attention", count),
     Object.keys(attention).some((kind) => KINDS[kind]?.[2] === "bad") ? "bad" : "warn",
   ];
 }
@@ -97,7 +97,7 @@ export function offerSound() {
     if (target.checked) ring();
   };
   const box = el("input", { type: "checkbox", checked: Boolean(localStorage.deskSound), onchange });
-  $("who").before(el("label", { class: "check" }, box, gettext("Sound for new problems")));
+  $("who").before(el("label", { class: "check" }, box, gettext("Play a sound for new problems")));
 }
 
 // Longer than the server's maximum interval between overviews.

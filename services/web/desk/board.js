@@ -151,7 +151,7 @@ export function followBoard(isShown) {
 /** Create the footer of a truncated list: a "Show more" button or, at the maximum size, a hint to search. */
 export const showMore = () =>
   board.size >= MAX_PAGE_SIZE
-    ? el("p", { class: "quiet" }, gettext("Search to find the others."))
+    ? el("p", { class: "quiet" }, gettext("Search to find the rest."))
     : button(
         gettext("Show more"),
         () => {
@@ -198,9 +198,9 @@ const COURIER_STATES = {
  */
 export function courierState({ courier, livePosition }) {
   if (courier.breakStartTime) return [gettext("on a break"), ""];
-  if (livePosition?.unreachable) return [gettext("not reachable"), "bad"];
+  if (livePosition?.unreachable) return [gettext("unreachable"), "bad"];
   return livePosition?.stale
-    ? [gettext("no position"), "bad"]
+    ? [gettext("no location"), "bad"]
     : COURIER_STATES[courier.state.replace("COURIER_STATE_", "")];
 }
 
@@ -211,7 +211,7 @@ export function courierState({ courier, livePosition }) {
 export function positionAge({ livePosition }) {
   if (!livePosition || !market.time) return "";
   const count = Math.floor((market.time - epoch(livePosition.time)) / 60);
-  return count < 1 ? gettext("Position just now") : gettext("Position {duration} ago", { duration: span(count * 60) });
+  return count < 1 ? gettext("Located just now") : gettext("Located {duration} ago", { duration: span(count * 60) });
 }
 
 /** Update the market time and refresh the position ages, because the server doesn't send a new board for that. */

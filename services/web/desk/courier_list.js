@@ -147,7 +147,7 @@ const empty = el(
   "div",
   { class: "empty", hidden: true },
   icon("person"),
-  el("p", {}, gettext("No courier is online. Invite one: the link opens the courier’s page on their phone.")),
+  el("p", {}, gettext("No couriers are online. To invite one, send them a link to open on their phone.")),
 );
 
 function draw() {

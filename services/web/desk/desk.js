@@ -38,7 +38,7 @@ const TABS = Object.fromEntries(
     ["desk", gettext("Desk"), isOperator],
     [
       "month",
-      gettext("Month"),
+      gettext("Billing"),
       isOperator,
       () => {
         $("month").replaceChildren();
@@ -47,8 +47,8 @@ const TABS = Object.fromEntries(
     ],
     ["reviews", gettext("Reviews"), seesPeople, drawQueue],
     ["zones", gettext("Zones"), isOperator],
-    ["map", isOperator ? gettext("Time travel") : gettext("Map"), true],
-    ["measures", gettext("Measures"), true],
+    ["map", isOperator ? gettext("History") : gettext("Map"), true],
+    ["measures", gettext("Dashboards"), true],
     ["policy", gettext("Policy"), isOperator, showPolicy],
   ]
     .filter(([, , isOffered]) => isOffered)

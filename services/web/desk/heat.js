@@ -10,7 +10,7 @@ const TONES = [
   ["offered", gettext("offered")],
   ["info", gettext("en route")],
   ["good", gettext("free")],
-  ["bad", gettext("no position, or not reachable")],
+  ["bad", gettext("no location or unreachable")],
 ];
 
 /**
@@ -31,9 +31,9 @@ export function heatOf({ cells, surge }, shapes, heat) {
 }
 
 function legendOf(heat, most) {
-  if (heat === "surge") return gettext("up to {factor} × the price", { factor: number(most / 100) });
-  if (heat === "jobs") return gettext("up to {count} jobs before their pickup in a cell", { count: number(most) });
-  return gettext("up to {count} couriers in a cell", { count: number(most) });
+  if (heat === "surge") return gettext("up to {factor}× the normal price", { factor: number(most / 100) });
+  if (heat === "jobs") return gettext("up to {count} jobs awaiting pickup per area", { count: number(most) });
+  return gettext("up to {count} couriers per area", { count: number(most) });
 }
 
 /**

@@ -202,7 +202,7 @@ const togetherRow = ({ kind, ids, name }) =>
   el(
     "li",
     { class: "more" },
-    linkTo(kind, ids.join(","), gettext("Act on all {count}: {problem}", { count: ids.length, problem: name })),
+    linkTo(kind, ids.join(","), gettext("Select all {count}: {problem}", { count: ids.length, problem: name })),
   );
 
 /**
@@ -281,7 +281,7 @@ const empty = el(
   "div",
   { class: "empty", hidden: true },
   icon("box"),
-  el("p", {}, gettext("No jobs yet. Enter a new order, or import a spreadsheet.")),
+  el("p", {}, gettext("No jobs yet. Create an order or import a spreadsheet.")),
 );
 
 function showGroup(kind, items, count) {

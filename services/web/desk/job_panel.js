@@ -45,12 +45,12 @@ import { cashAt, etaOf, isOpen, labelHandovers, stopFailure, stopName } from "/a
 
 const SUGGESTED = 3;
 const ESTIMATES = {
-  TRIP_SOURCE_TABLE: gettext("the table of travel times"),
-  TRIP_SOURCE_STRAIGHT_LINE: gettext("the straight line"),
-  TRIP_SOURCE_OFF_MAP: gettext("the straight line outside the map"),
+  TRIP_SOURCE_TABLE: gettext("travel time table"),
+  TRIP_SOURCE_STRAIGHT_LINE: gettext("straight-line distance"),
+  TRIP_SOURCE_OFF_MAP: gettext("straight-line distance (off the map)"),
 };
 const OBSTACLES = {
-  TOO_MANY_JOBS: gettext("has as many jobs as the policy allows"),
+  TOO_MANY_JOBS: gettext("already at the job limit"),
 };
 
 const joined = (...parts) => parts.filter(Boolean).flatMap((content, place) => (place ? [" · ", content] : [content]));
@@ -73,15 +73,15 @@ function termsOf({ place, after, before, serviceTime }) {
   if (place.approximate) terms.push(gettext("approximate"));
   if (after) terms.push(gettext("from {time}", { time: shortTime(after) }));
   if (before) terms.push(gettext("by {time}", { time: shortTime(before) }));
-  if (seconds(serviceTime)) terms.push(gettext("stay of {duration}", { duration: span(seconds(serviceTime)) }));
+  if (seconds(serviceTime)) terms.push(gettext("{duration} stop", { duration: span(seconds(serviceTime)) }));
   return terms;
 }
 
 /** @param {api.CashTaken} cash */
 function cashLine(cash, currency) {
   const [taken, due] = [cash.minorUnits, cash.dueMinorUnits].map((amount) => money(amount, currency));
-  if (taken === due) return line("quiet", gettext("took {taken} in cash", { taken }));
-  return line("notice warn", gettext("took {taken} instead of {due}", { taken, due }), cash.reason);
+  if (taken === due) return line("quiet", gettext("collected {taken} in cash", { taken }));
+  return line("notice warn", gettext("collected {taken} instead of {due}", { taken, due }), cash.reason);
 }
 
 /**
@@ -121,10 +121,9 @@ function stopItem(job, stop) {
 
 /** @type {Record<string, (reservation: api.Reservation) => string>} */
 const RESERVATIONS = {
-  RESERVATION_STATE_OFFERED: ({ nextTime }) =>
-    gettext("offered, can answer until {time}", { time: shortTime(nextTime) }),
+  RESERVATION_STATE_OFFERED: ({ nextTime }) => gettext("offered, reply due by {time}", { time: shortTime(nextTime) }),
   RESERVATION_STATE_AGREED: ({ nextTime }) =>
-    gettext("not confirmed, is asked at {time}", { time: shortTime(nextTime) }),
+    gettext("not confirmed, courier will be asked at {time}", { time: shortTime(nextTime) }),
   RESERVATION_STATE_CONFIRMING: ({ confirmByTime }) =>
     gettext("not confirmed, must confirm by {time}", { time: shortTime(confirmByTime) }),
   RESERVATION_STATE_CONFIRMED: () => gettext("confirmed"),
@@ -138,12 +137,12 @@ export function changeFact({ change }, subject = "") {
   const asked =
     change?.state === "JOB_CHANGE_STATE_ASKED" &&
     (change.payDifferenceMinorUnits
-      ? gettext("can answer until {time}, pay {after} instead of {before}", {
+      ? gettext("reply due by {time}, pays {after} instead of {before}", {
           time: shortTime(change.expireTime),
           after: moneyOf(change.after.pay.total),
           before: moneyOf(change.before.pay.total),
         })
-      : gettext("can answer until {time}, for the same pay", { time: shortTime(change.expireTime) }));
+      : gettext("reply due by {time}, pay unchanged", { time: shortTime(change.expireTime) }));
   return [gettext("pending change"), asked && joined(subject, asked).join("")];
 }
 
@@ -165,14 +164,14 @@ async function whyThisCourier(job, decisionId) {
     others.sort((first, other) => Number(first.cost ?? 0) - Number(other.cost ?? 0));
   }
   const personId = nameOf(decision.personId);
-  const sentence = gettext("{name} reads: “{sentence}”", { name: personId, sentence: decision.sentence });
+  const sentence = gettext("{name} sees: “{sentence}”", { name: personId, sentence: decision.sentence });
   const how =
     others.length > 0 &&
     el(
       "p",
       { class: "quiet" },
       gettext(
-        "A round chooses the couriers with the least total cost for all jobs. The cost weighs the client’s wait, the empty distance and the courier’s time, as the policy says.",
+        "Each matching round picks the couriers with the lowest total cost across all jobs. Cost combines the client’s wait, the distance driven empty and the courier’s time, using the weights in the policy.",
       ),
     );
   openDialog(
@@ -189,12 +188,8 @@ async function whyNobody({ jobId }) {
     .map((count) => [words(plainName(count.gate, "ELIGIBILITY_FILTER_")), [number(count.removed), "number"]]);
   const filters =
     rows.length > 0 &&
-    table(
-      gettext("Couriers who could not take the job"),
-      [gettext("eligibility filter"), [gettext("couriers"), "number"]],
-      rows,
-    );
-  openDialog(gettext("Why nobody?"), [el("p", { class: "sentence" }, explanation.sentence), filters], "narrow");
+    table(gettext("Couriers who couldn’t take the job"), [gettext("reason"), [gettext("couriers"), "number"]], rows);
+  openDialog(gettext("Why unassigned?"), [el("p", { class: "sentence" }, explanation.sentence), filters], "narrow");
 }
 
 /**
@@ -204,7 +199,7 @@ async function whyNobody({ jobId }) {
 function candidateRow(job, { courierId, addedDuration, dropoffTime, brokenConstraints, errorReason }) {
   const isLate = job.promiseTime && epoch(dropoffTime) > epoch(job.promiseTime);
   const detail = errorReason
-    ? (OBSTACLES[errorReason] ?? gettext("cannot get it"))
+    ? (OBSTACLES[errorReason] ?? gettext("not eligible"))
     : gettext("drop-off at {time}", { time: shortTime(dropoffTime) });
   const content = el(
     "span",
@@ -224,7 +219,7 @@ const smallButton = (text, work) => button(text, attempting($("subject-error"), 
 function whyButton(job, courierId) {
   const offerId = job.offerId ?? job.reservation?.offerId;
   if (courierId && offerId) return smallButton(gettext("Why this courier?"), () => whyThisCourier(job, offerId));
-  if (job.state === "JOB_STATE_QUEUED") return smallButton(gettext("Why nobody?"), () => whyNobody(job));
+  if (job.state === "JOB_STATE_QUEUED") return smallButton(gettext("Why unassigned?"), () => whyNobody(job));
   return null;
 }
 
@@ -233,7 +228,7 @@ function candidateList(job, candidates) {
   return el(
     "div",
     {},
-    el("p", { class: "quiet" }, gettext("Best candidates, and the time that the job adds")),
+    el("p", { class: "quiet" }, gettext("Best matches, with the time added to their route")),
     el("ul", { class: "rows", id: "candidates" }, ...rows),
   );
 }
@@ -262,10 +257,10 @@ function moneyFacts({ fare, pay, money: booked, endTime, expenses = [], followUp
     [gettext("fare"), ended ? text(ended.fareMinorUnits) : fare && moneyOf(fare.total)],
     [gettext("pay"), paidByHour ? (ifAny(booked?.payMinorUnits) ?? gettext("by the hour")) : jobPay],
     [gettext("calculated fare"), isOtherFare && moneyOf(fare.total)],
-    [gettext("fare for follow-ups"), ifAny(followUp?.fareMinorUnits)],
+    [gettext("fare for extra trips"), ifAny(followUp?.fareMinorUnits)],
     [gettext("expenses"), ifAny(sum(expenses.map((expense) => minorUnits(expense.minorUnits))))],
-    [gettext("held for a review"), ifAny(booked?.heldMinorUnits)],
-    [gettext("refused after a review"), ifAny(booked?.refusedMinorUnits)],
+    [gettext("held for review"), ifAny(booked?.heldMinorUnits)],
+    [gettext("denied after review"), ifAny(booked?.refusedMinorUnits)],
     [gettext("refunded"), ifAny(booked?.refundedMinorUnits)],
   ];
 }
@@ -278,8 +273,8 @@ const factsOf = (job) =>
     ...moneyFacts(job),
     [gettext("reservation"), RESERVATIONS[job.reservation?.state]?.(job.reservation)],
     changeFact(job),
-    [gettext("ordered time at stops"), seconds(job.stopDuration) && span(seconds(job.stopDuration))],
-    [gettext("trip estimated by"), ESTIMATES[job.tripSource]],
+    [gettext("time booked at stops"), seconds(job.stopDuration) && span(seconds(job.stopDuration))],
+    [gettext("estimate based on"), ESTIMATES[job.tripSource]],
     [gettext("load"), describeLoad(job.stops[0].loaded)],
     [gettext("items"), job.items?.map(({ title, quantity = 1 }) => `${quantity} × ${title}`).join(", ")],
   ]);
@@ -303,7 +298,7 @@ async function showTrackingLink({ jobId }) {
   const { link } = await ask("JobService/GetTrackingLink", { jobId });
   openDialog(
     gettext("Tracking link"),
-    copyField(gettext("Link"), link, gettext("It shows the state, the ETA and the courier to anybody who has it.")),
+    copyField(gettext("Link"), link, gettext("Anyone with this link can see the status, ETA and courier.")),
     "narrow",
   );
 }
@@ -351,17 +346,18 @@ function lateReport(job, { sentence, courier }) {
     if (error) throw new Error(capital(error));
     await showChanges();
   });
-  const name = gettext("Refuse the report");
+  const name = gettext("Reject report");
   const refuse = () => openAction({ kind: "REFUSE_REPORT", name, subject }, { title: numberOf(job), jobs: [job] });
   return el(
     "div",
     { class: "notice warn stack" },
     el("p", { lang: "en" }, sentence),
-    !job.endTime && el("p", {}, gettext("If you accept a delivery, the job ends, also for its present courier.")),
+    !job.endTime &&
+      el("p", {}, gettext("Accepting a reported delivery ends the job, even if another courier now has it.")),
     el(
       "div",
       { class: "buttons" },
-      button(gettext("Accept the report"), accept, { class: "small primary" }),
+      button(gettext("Accept report"), accept, { class: "small primary" }),
       button(name, refuse, { class: "small" }),
     ),
   );
@@ -433,7 +429,7 @@ export async function tourPanel(jobId) {
   if (!tour)
     return {
       title: gettext("Tour"),
-      parts: [el("p", {}, gettext("This tour has gone to a courier, or the plan has changed."))],
+      parts: [el("p", {}, gettext("This tour was assigned to a courier, or the plan changed."))],
     };
   const { shop: title, size, courier } = tourItem(tour);
   const jobs = tour.jobIds.map((id) => board.jobs.get(id));

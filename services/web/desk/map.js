@@ -247,7 +247,9 @@ class DeskMap {
 
   async #open() {
     if (this.#overview.planar) {
-      $("map").append(el("p", { class: "empty" }, gettext("This market lies in a plane: there is no map of it.")));
+      $("map").append(
+        el("p", { class: "empty" }, gettext("This market doesn’t use real-world coordinates, so there’s no map.")),
+      );
       return;
     }
     const opened = await StreetMap.open($("map"), gettext("Map of jobs and couriers"));

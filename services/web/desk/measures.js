@@ -20,8 +20,8 @@ export function showNow({ jobs, couriers, mean_waits_s: waits, time, longest_wai
     [gettext("longest wait"), waiting && longest != null ? span(longest) : "–", "", "", tooLong],
     [gettext("jobs awaiting pickup"), number((jobs.assigned ?? 0) + (jobs.at_pickup ?? 0))],
     [gettext("jobs completed"), number(jobs.completed ?? 0)],
-    [gettext("mean wait to accept"), waits.accept == null ? "–" : span(waits.accept)],
-    [gettext("mean wait to pickup"), waits.pickup == null ? "–" : span(waits.pickup)],
+    [gettext("average time to accept"), waits.accept == null ? "–" : span(waits.accept)],
+    [gettext("average wait for pickup"), waits.pickup == null ? "–" : span(waits.pickup)],
     [gettext("couriers online"), number(total(couriers))],
     ...["free", "to_pickup", "at_pickup", "with_job"].map((state) => [words(state), number(couriers[state] ?? 0)]),
   ]);
@@ -120,7 +120,7 @@ const readState = ({ jobs, couriers, longest_wait_s, silent }) => ({
 
 let starting = null;
 
-/** Render the Measures tab. `seesPeople` is whether the user may read all decisions, including who they affect. */
+/** Render the Dashboards tab. `seesPeople` is whether the user may read all decisions, including who they affect. */
 export function showMeasures(overview, { seesPeople, seesCurves }) {
   starting ??= startBoards($("boards"), seesCurves);
   const values = { ...overview.measures, state: readState(overview) };

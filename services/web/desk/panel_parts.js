@@ -9,12 +9,6 @@ const PAGE = 12;
 /** Create a panel section with a heading. */
 export const part = (title, ...children) => el("section", { class: "stack" }, el("h3", {}, title), ...children);
 
-/** Collapse a history entry's explanation, which follows a colon for offers and the first sentence for other events. */
-function entryText(event, sentence) {
-  const [line, rest] = event === "offer_made" ? sentence.split(/\s?: (.*)/s) : splitExplanation(sentence);
-  return withWhy(line, rest);
-}
-
 /**
  * Load the history section for a job or courier. `subject` is {jobId} or {courierId}.
  * @param {api.GetTimelineRequest} subject
@@ -32,8 +26,13 @@ export async function historyPart(subject) {
     list.append(
       ...entries
         .filter(({ sentence }, place) => sentence !== entries[place - 1]?.sentence)
-        .map(({ time, event, sentence }) =>
-          el("li", {}, el("time", { datetime: time, class: "quiet" }, shortTime(time)), entryText(event, sentence)),
+        .map(({ time, sentence }) =>
+          el(
+            "li",
+            {},
+            el("time", { datetime: time, class: "quiet" }, shortTime(time)),
+            withWhy(...splitExplanation(sentence)),
+          ),
         ),
     );
     pageToken = nextPageToken;

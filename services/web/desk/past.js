@@ -45,7 +45,7 @@ async function travel(seconds) {
       return;
     }
     if (!progress) continue;
-    $("past-time").textContent = gettext("{time}: reading the market’s log, {share}", {
+    $("past-time").textContent = gettext("{time}: loading history, {share}", {
       time: exactTime(seconds),
       share: share(progress),
     });

@@ -26,7 +26,7 @@ const ROLES = [
   ["representative", gettext("Workers’ representative")],
 ];
 const STATUSES = [
-  ["UNSPECIFIED", gettext("Not stated")],
+  ["UNSPECIFIED", gettext("Not specified")],
   ["EMPLOYEE", gettext("Employee")],
   ["SELF_EMPLOYED", gettext("Self-employed")],
   ["INTERMEDIARY", gettext("Through an agency or subcontractor")],
@@ -56,7 +56,7 @@ function profileFields({ displayName = "", phone = "" } = {}) {
 function payFields({ hourlyWage } = {}) {
   const { code, digits } = market.currency;
   const paidBy = choice({}, [
-    ["policy", gettext("As usual in this market")],
+    ["policy", gettext("Market default")],
     ["job", gettext("By the job")],
     ["hour", gettext("By the hour")],
   ]);
@@ -67,11 +67,11 @@ function payFields({ hourlyWage } = {}) {
     required: true,
     value: Number(hourlyWage) ? (Number(hourlyWage) / 10 ** digits).toFixed(digits) : "",
   });
-  const wageField = field(gettext("Gross wage for an hour ({currency})", { currency: code }), wage);
+  const wageField = field(gettext("Gross hourly wage ({currency})", { currency: code }), wage);
   const control = el(
     "div",
     { class: "stack" },
-    field(gettext("How the courier is paid"), paidBy, gettext("It applies from the next shift on.")),
+    field(gettext("How the courier is paid"), paidBy, gettext("Takes effect from the next shift.")),
     wageField,
   );
   const show = (isCourier) => {
@@ -110,11 +110,11 @@ async function invite(form, personId, role) {
   const invitation = el(
     "div",
     { class: "stack" },
-    el("img", { class: "qr", src: qrImage, alt: gettext("QR code of the link") }),
+    el("img", { class: "qr", src: qrImage, alt: gettext("QR code for the link") }),
     copyField(
       gettext("Link"),
       link,
-      gettext("It signs in one device, once, within 3 days. Give it only to {name}.", { name: nameOf(personId) }),
+      gettext("This link works once and expires in 3 days. Only share it with {name}.", { name: nameOf(personId) }),
     ),
   );
   form.replaceWith(invitation);
@@ -135,7 +135,7 @@ export function openInvitation() {
   const { controls, values } = profileFields();
   let personId = "";
   formDialog(
-    gettext("Invite a new person"),
+    gettext("Invite someone new"),
     [...controls, field(gettext("Role"), role), plateField, pay.control],
     gettext("Create the link"),
     async (_dialog, form) => {
@@ -159,7 +159,7 @@ export function personButtons(profile, role, done) {
   const name = nameOf(personId);
   const explained = (text) => [el("p", {}, text)];
   const titles = [
-    role === "courier" ? gettext("Name, phone and status") : gettext("Name, phone and goods"),
+    role === "courier" ? gettext("Name, phone and status") : gettext("Name, phone and goods type"),
     gettext("New link"),
     gettext("Sign out everywhere"),
   ];
@@ -167,7 +167,7 @@ export function personButtons(profile, role, done) {
     const { controls, values } = profileFields(profile);
     const status = choice({}, STATUSES);
     status.value = profile.employmentStatus ?? status.value;
-    const goods = goodsChoice(gettext("As usual in this market"));
+    const goods = goodsChoice(gettext("Market default"));
     goods.value = profile.goods ?? goods.value;
     const pay = payFields(profile);
     pay.show(role === "courier");
@@ -192,7 +192,7 @@ export function personButtons(profile, role, done) {
   const again = () =>
     formDialog(
       titles[1],
-      explained(gettext("The link signs in another device of {name}.", { name })),
+      explained(gettext("{name} can use this link to sign in on another device.", { name })),
       gettext("Create the link"),
       (_dialog, form) => invite(form, personId, role),
     );
@@ -200,7 +200,10 @@ export function personButtons(profile, role, done) {
     formDialog(
       titles[2],
       explained(
-        gettext("All devices and open invitations of {name} end at once. Their jobs stay with them.", { name }),
+        gettext(
+          "This signs {name} out on all devices immediately and cancels any unused invitations. Their jobs aren’t affected.",
+          { name },
+        ),
       ),
       titles[2],
       async (dialog) => {

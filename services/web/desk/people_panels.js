@@ -42,7 +42,10 @@ const PAGE = 12;
 const listJobs = async (filter) => (await ask("OperationsService/ListJobs", { filter, pageSize: PAGE })).jobs ?? [];
 
 /** Show a person's ID in a collapsed row, because it is only needed for CLI commands. */
-const idFact = (personId) => [gettext("id"), el("details", {}, el("summary", {}, gettext("for commands")), personId)];
+const idFact = (personId) => [
+  gettext("id"),
+  el("details", {}, el("summary", {}, gettext("for the command line")), personId),
+];
 
 async function loadProfile(personId) {
   const { profile } = await ask("PeopleService/GetProfile", { personId });
@@ -88,15 +91,15 @@ function courierFacts({
   return [
     [gettext("vehicle"), courier.profile && vehicleName(courier.profile.vehicleType)],
     [gettext("online since"), seen && shortTime(courier.onlineTime)],
-    [gettext("last position"), seen && gettext("{duration} ago", { duration: span(seconds(seen.age)) })],
-    [gettext("phone silent since"), shortTime(courier.silentSince)],
+    [gettext("last location"), seen && gettext("{duration} ago", { duration: span(seconds(seen.age)) })],
+    [gettext("no contact since"), shortTime(courier.silentSince)],
     [gettext("jobs completed"), courier.jobsCompleted && number(courier.jobsCompleted)],
     [gettext("open offer"), offer && (offer.assigned ? gettext("not confirmed") : moneyOf(offer.pay))],
     [gettext("stated speed"), courier.profile?.speedMps && `${number(courier.profile.speedMps)} m/s`],
     ...[...jobs, ...reservedJobs].map((job) => changeFact(job, numberOf(job))),
     [gettext("not confirmed"), unconfirmed.map(numberOf).join(" ")],
-    [gettext("offers to reserve"), reservationOffers.length && number(reservationOffers.length)],
-    [gettext("admitted"), shortTime(admission?.admitTime)],
+    [gettext("reservation offers"), reservationOffers.length && number(reservationOffers.length)],
+    [gettext("approved"), shortTime(admission?.admitTime)],
     [gettext("documents"), admission?.documents?.map(documentText).join(", ")],
   ];
 }
@@ -116,7 +119,7 @@ function runPart(title, { stops, jobs = [], warnings = [] }) {
       warnings.length > 0 && el("ul", { class: "effects notice warn" }, ...warnings.map((text) => el("li", {}, text))),
       stopList(items),
       planned.length > 0 &&
-        el("p", { class: "quiet" }, gettext("Only planned, and can still change: {jobs}", { jobs: planned.join(" ") })),
+        el("p", { class: "quiet" }, gettext("Provisional and may still change: {jobs}", { jobs: planned.join(" ") })),
     )
   );
 }
@@ -153,7 +156,7 @@ export async function courierPanel(courierId) {
     parts: [
       needNotice(courierId),
       admissionFaults.length > 0 &&
-        el("p", { class: "notice warn" }, gettext("This courier cannot go online:"), " ", admissionFaults.join(" ")),
+        el("p", { class: "notice warn" }, gettext("This courier can’t go online:"), " ", admissionFaults.join(" ")),
       panelActions({ title, courier, admission, balance, recentJobs, reservedJobs: work.reservedJobs }, { extras }),
       runPart(gettext("Run today"), today),
       runPart(gettext("Run tomorrow"), tomorrow),
@@ -193,14 +196,14 @@ export async function clientPanel(clientId) {
     .map(([name, value]) => `${LIMITS[name]}: ${number(value)}`)
     .join(", ");
   const title = nameOf(clientId);
-  const open = gettext("{count} of at most {limit}", {
+  const open = gettext("{count} (limit {limit})", {
     count: number(status.openJobCount ?? 0),
     limit: number(status.limits.openJobs),
   });
   const primary = [
     button(gettext("New order"), () => openOrderForm({ clientId, onPlaced: showChanges }), { class: "small" }),
     seriesButton(clientId, showChanges, seriesPinParts, { class: "small" }),
-    button(gettext("Own prices"), () => openTariff(clientId), { class: "small" }),
+    button(gettext("Custom prices"), () => openTariff(clientId), { class: "small" }),
   ];
   return {
     title,
@@ -211,7 +214,7 @@ export async function clientPanel(clientId) {
         [gettext("usual pickup"), placeName(profile.place)],
         ...accountFacts(balance),
         [LIMITS.openJobs, open],
-        [gettext("own limits"), own],
+        [gettext("custom limits"), own],
         idFact(clientId),
       ]),
       panelActions(
@@ -248,7 +251,7 @@ export async function accountPanel(personId) {
           "p",
           { class: "notice warn" },
           gettext(
-            "This person has asked for erasure, which follows when the account is settled. The legal deadline is {time}.",
+            "This person asked for their data to be erased. It will be erased once their account is settled. The legal deadline is {time}.",
             { time: when(erasure.dueTime) },
           ),
         ),
@@ -261,8 +264,8 @@ export async function accountPanel(personId) {
       panelActions({ title, account }),
       rows.length > 0 &&
         table(
-          gettext("Latest changes of the balance"),
-          [gettext("time"), gettext("account"), gettext("line"), [gettext("amount"), "number"]],
+          gettext("Recent transactions"),
+          [gettext("time"), gettext("account"), gettext("item"), [gettext("amount"), "number"]],
           rows,
         ),
     ],
@@ -275,7 +278,7 @@ export async function zonePanel(zone) {
     listJobs({ zone, states: WITHOUT_COURIER }),
   ]);
   const pause = pauses.find((candidate) => candidate.zone === zone);
-  const intake = pause ? gettext("refused until {time}", { time: when(pause.untilTime) }) : gettext("accepted");
+  const intake = pause ? gettext("paused until {time}", { time: when(pause.untilTime) }) : gettext("accepted");
   return {
     title: zone,
     label: [gettext("zone"), ""],

@@ -28,19 +28,19 @@ export async function showPolicy() {
     ]);
     notice = seconds(policy.noticePeriod);
     $("policy-now").textContent = [
-      gettext("“{name}”, version {version}, is in force.", policy),
+      gettext("Current policy: “{name}”, version {version}.", policy),
       notice
-        ? gettext("Changes take effect {duration} after their publication.", { duration: span(notice) })
-        : gettext("Changes take effect at once."),
+        ? gettext("Changes take effect {duration} after you publish them.", { duration: span(notice) })
+        : gettext("Changes take effect immediately."),
       announced &&
-        gettext("“{name}” takes effect at {time}. A new publication replaces it.", {
+        gettext("“{name}” takes effect at {time}. Publishing again will replace it.", {
           name: announced.policy.name,
           time: when(announced.effectiveTime),
         }),
     ].join(" ");
     $("policy-rules").replaceChildren(...prices.map((paragraph) => el("li", {}, paragraph)));
     $("policy-base").replaceChildren(
-      ...choice({}, [["", gettext("the policy in force")], ...presets.map((name) => [name, name])]).children,
+      ...choice({}, [["", gettext("the current policy")], ...presets.map((name) => [name, name])]).children,
     );
     $("policy-base").value = "";
   } catch (problem) {
@@ -72,8 +72,8 @@ async function compare(event) {
       ),
     );
     $("publish").textContent = notice
-      ? gettext("Publish with a notice of {duration}", { duration: span(notice) })
-      : gettext("Publish, in force at once");
+      ? gettext("Publish (takes effect in {duration})", { duration: span(notice) })
+      : gettext("Publish (takes effect now)");
     $("policy-difference").hidden = !rows.length;
     say(rows.length ? "" : gettext("Nothing changes."));
     if (!rows.length) return;

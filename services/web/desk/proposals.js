@@ -20,7 +20,7 @@ async function assign(proposal) {
     requestId: requestId(),
     operatorId: viewerId(),
     kind: "INTERVENTION_KIND_ASSIGN_JOB",
-    reason: gettext("As the market proposed"),
+    reason: gettext("Suggested by the system"),
     jobIds: proposal.jobIds,
     asTour: true,
     assignment: { courierId: proposal.courierId, mode: "ASSIGNMENT_MODE_OFFER" },

@@ -14,22 +14,22 @@ import { viewerId } from "/assets/shared/session.js";
 const SHOWN = 50;
 // The possible results, as [outcome and standing level, label]. Only an account review sets a standing.
 const RESULTS = [
-  ["UPHELD", gettext("The decision stands")],
+  ["UPHELD", gettext("Uphold the decision")],
   ["OVERTURNED", gettext("Reverse the decision")],
 ];
 const HOLDS = [
-  ["OVERTURNED", gettext("Release the money")],
-  ["UPHELD", gettext("Refuse the money")],
+  ["OVERTURNED", gettext("Release the payment")],
+  ["UPHELD", gettext("Deny the payment")],
 ];
 const STANDINGS = [
   ["OVERTURNED GOOD", gettext("The account is in good standing")],
-  ["UPHELD WATCH", gettext("Watch the account")],
+  ["UPHELD WATCH", gettext("Monitor the account")],
   ["UPHELD RESTRICTED", gettext("Restrict the account")],
-  ["UPHELD ENDED", gettext("End the account")],
+  ["UPHELD ENDED", gettext("Close the account")],
 ];
 const KINDS = {
-  REVIEW_KIND_STANDING: gettext("Standing"),
-  REVIEW_KIND_CONTEST: gettext("Contest"),
+  REVIEW_KIND_STANDING: gettext("Account status"),
+  REVIEW_KIND_CONTEST: gettext("Appeal"),
   REVIEW_KIND_RATING: gettext("Rating"),
   REVIEW_KIND_PROGRESS: gettext("Progress report"),
 };
@@ -42,9 +42,10 @@ let now = Date.now();
 const isHold = (review) => review.kind === "REVIEW_KIND_PROGRESS" && (review.heldPay ?? review.heldCharges);
 /** @param {api.Review} review */
 const titleOf = (review) =>
-  [isHold(review) ? gettext("Held money") : (KINDS[review.kind] ?? gettext("Review")), nameOf(review.subjectId)].join(
-    ": ",
-  );
+  [
+    isHold(review) ? gettext("Payment on hold") : (KINDS[review.kind] ?? gettext("Review")),
+    nameOf(review.subjectId),
+  ].join(": ");
 
 /** @param {api.Review} review */
 const isLate = (review) => Date.parse(review.answerByTime) < now;
@@ -80,7 +81,7 @@ async function load() {
   try {
     ({ reviews: waiting = [] } = await ask("OversightService/ListReviews", { pageSize: SHOWN }));
     await loadNumbers(waiting.map(({ jobId }) => jobId));
-    $("reviews-text").textContent = waiting.length ? "" : gettext("No reviews are awaiting a decision.");
+    $("reviews-text").textContent = waiting.length ? "" : gettext("No reviews are waiting for a decision.");
     drawQueue();
   } catch (problem) {
     checksum = -1;
@@ -106,7 +107,7 @@ function ratingOf({ rating }) {
   const tags = rating.tags?.map((tag) => plainName(tag, "")).join(", ");
   return [
     factList([
-      [gettext("Rating"), gettext("{count} of 5 stars", { count: rating.stars })],
+      [gettext("Rating"), gettext("{count} out of 5 stars", { count: rating.stars })],
       [gettext("given by"), nameOf(rating.raterId)],
       [gettext("tags"), tags],
       [gettext("comment"), rating.comment],
@@ -156,7 +157,7 @@ export async function showReview(target) {
       problemLine.textContent = problem.message;
     }
   };
-  const claim = el("button", { type: "button", onclick: showEvidence }, gettext("Claim it and see the evidence"));
+  const claim = el("button", { type: "button", onclick: showEvidence }, gettext("Claim and view evidence"));
   box.append(
     el(
       "p",
@@ -196,8 +197,8 @@ function decisionForm(review) {
     gettext("Compensation in {currency}", { currency: market.currency.code }),
     amount,
     isHold(review)
-      ? gettext("In addition to the held money. Empty: none.")
-      : gettext("For the loss from the decision. Empty: none."),
+      ? gettext("Optional. Paid on top of the amount on hold.")
+      : gettext("Optional. Covers any loss caused by the decision."),
   );
   const problemLine = errorLine();
   const id = requestId();
@@ -222,7 +223,7 @@ function decisionForm(review) {
           "p",
           { role: "status" },
           decided.decideTime
-            ? gettext("Decided. {name} can read your answer.", { name: nameOf(decided.subjectId) })
+            ? gettext("Decision saved. {name} can now see your answer.", { name: nameOf(decided.subjectId) })
             : gettext("Your decision was saved. A second reviewer must also decide."),
         ),
       );
@@ -234,13 +235,9 @@ function decisionForm(review) {
   return el(
     "form",
     { onsubmit: decide, "aria-label": gettext("Decision") },
-    field(
-      gettext("Result"),
-      result,
-      aboutAccount ? gettext("Only a human's decision can restrict or end an account.") : "",
-    ),
+    field(gettext("Result"), result, aboutAccount ? gettext("Only a reviewer can restrict or close an account.") : ""),
     paid,
-    field(gettext("Answer"), reason, gettext("The person reads it. At least 10 characters.")),
+    field(gettext("Answer"), reason, gettext("The person affected will see this. At least 10 characters.")),
     problemLine,
     el("button", { class: "primary" }, gettext("Decide")),
   );

@@ -57,13 +57,13 @@ async function find(text) {
           el(
             "li",
             { class: "more" },
-            linkTo("jobs", ids.join(","), gettext("Act on these {count} jobs", { count: ids.length })),
+            linkTo("jobs", ids.join(","), gettext("Select these {count} jobs", { count: ids.length })),
           ),
         ]
       : [];
   const counted =
     Math.max(jobs.length, couriers.length) === SHOWN
-      ? gettext("Type more to see other results.")
+      ? gettext("Keep typing to narrow the results.")
       : gettext("{count} found", { count: rows.length });
   return [[...rows, ...together], rows.length ? counted : gettext("Nothing found.")];
 }

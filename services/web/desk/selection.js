@@ -46,7 +46,7 @@ function selectionBar(jobs) {
     "div",
     {},
     el("div", { class: "buttons" }, linkTo("jobs", jobs.map(({ jobId }) => jobId).join(","), title), ...buttons),
-    iconButton("close", gettext("Clear the selection"), clear),
+    iconButton("close", gettext("Clear selection"), clear),
   );
 }
 

@@ -39,14 +39,14 @@ let again = false;
 
 // Plain-language explanations for measures with academic names, keyed by slug.
 const MEANINGS = {
-  utilisation: gettext("Share of your online time on jobs"),
-  unpaid_time: gettext("Share of your online time without pay"),
-  hourly_earnings_engaged: gettext("Without the time that you wait for jobs"),
+  utilisation: gettext("How much of your time online you spent on jobs"),
+  unpaid_time: gettext("How much of your time online was unpaid"),
+  hourly_earnings_engaged: gettext("Excludes time spent waiting for jobs"),
   net_hourly_earnings: gettext("Earnings per hour online, after driving costs"),
-  floor_top_up: gettext("What guarantees have added to your pay"),
-  offer_frequency: gettext("How often you can choose a job"),
-  displaced_risk: gettext("Unpaid time because others were late or cancelled"),
-  unpaid_commanded_time: gettext("Unpaid share of your time with an offer, with a job or in a queue"),
+  floor_top_up: gettext("Extra pay from earnings guarantees"),
+  offer_frequency: gettext("How often you get job offers"),
+  displaced_risk: gettext("Unpaid time caused by other people’s delays or cancellations"),
+  unpaid_commanded_time: gettext("How much of your time answering offers, doing jobs or queuing was unpaid"),
 };
 
 /** @param {api.StatementLine} line */
@@ -82,14 +82,14 @@ async function loadStatement() {
   const engaged = seconds(statement.toPickup) + seconds(statement.withJob) + reviewing;
   const lines = statement.lines ?? [];
   const rates = [
-    [gettext("per hour online, without tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)],
-    [gettext("per hour on jobs, without tips"), hourly(perEngagedHour, engaged)],
+    [gettext("per hour online, before tips"), hourly(perOnlineHour, seconds(statement.waiting) + engaged)],
+    [gettext("per hour on jobs, before tips"), hourly(perEngagedHour, engaged)],
   ];
   figures($("pay-figures"), [
     [gettext("total"), moneyOf(total)],
-    [gettext("of which tips"), moneyOf(tips)],
+    [gettext("tips included"), moneyOf(tips)],
     [gettext("jobs"), String(jobs ?? 0)],
-    ...(held?.minorUnits ? [[gettext("held for a review"), moneyOf(held)]] : []),
+    ...(held?.minorUnits ? [[gettext("held for review"), moneyOf(held)]] : []),
     // Omit the rates for wages, which are based on timesheet hours that can differ from the time online.
     ...(lines.some(({ kind }) => kind === "PRICE_LINE_KIND_WAGES") ? [] : rates),
   ]);
@@ -98,7 +98,7 @@ async function loadStatement() {
   $("pay-sums").replaceChildren(
     table(
       gettext("In this period"),
-      [gettext("line"), [gettext("amount"), "number"]],
+      [gettext("item"), [gettext("amount"), "number"]],
       [
         ...[...byLine].map(([name, group]) => [
           name,
@@ -111,7 +111,7 @@ async function loadStatement() {
   $("pay-lines").replaceChildren(
     table(
       gettext("Newest first"),
-      [gettext("time"), gettext("line"), gettext("arithmetic"), [gettext("amount"), "number"]],
+      [gettext("time"), gettext("item"), gettext("calculation"), [gettext("amount"), "number"]],
       lines
         .toReversed()
         .map((line) => [timeAndJob(line), lineOf(line), line.rule ?? "", [money(line.minorUnits, currency), "number"]]),
@@ -139,7 +139,7 @@ function drawJobs(lines, currency) {
 }
 
 const SIGNED = gettext(
-  "The server has signed these times and amounts. A saved receipt proves them, even if its records change.",
+  "These times and amounts are digitally signed. Save the receipt as proof, in case the records change later.",
 );
 
 /**
@@ -156,7 +156,9 @@ async function drawReceipt(checkedStatement) {
   const receipt = await witness(checkedStatement);
   if (checkedStatement !== statement) return;
   $("receipt").style.visibility = "";
-  $("receipt-text").textContent = receipt ? SIGNED : gettext("This device has no valid receipt for these lines.");
+  $("receipt-text").textContent = receipt
+    ? SIGNED
+    : gettext("There’s no valid receipt for these amounts on this device.");
   $("save-receipt").hidden = !receipt;
   $("save-receipt").onclick = () => saveProof("receipt", receipt);
 }
@@ -168,12 +170,12 @@ function drawAccount(currency) {
     const values = { account: ACCOUNTS[account], amount: money(owed > 0 ? owed : -owed, currency) };
     if (owed > 0) return gettext("{account}: you are owed {amount}.", values);
     return account === COURIER_CASH
-      ? gettext("You hold {amount} in cash to hand in.", values)
+      ? gettext("You have {amount} in cash to hand in.", values)
       : gettext("{account}: you owe {amount}.", values);
   });
   if (postponedErasure) {
     const waits = gettext(
-      "You have asked for erasure. It waits until your account is settled and your work has ended. The legal deadline is {time}.",
+      "You asked for your data to be erased. This will happen once your account is settled and your work is finished. The legal deadline is {time}.",
       { time: when(postponedErasure.dueTime) },
     );
     sentences.push(waits);
@@ -183,7 +185,7 @@ function drawAccount(currency) {
   $("transfers").replaceChildren(
     table(
       gettext("Cash and settlements"),
-      [gettext("time"), gettext("line"), gettext("reference"), [gettext("amount"), "number"]],
+      [gettext("time"), gettext("item"), gettext("reference"), [gettext("amount"), "number"]],
       transfers
         .toReversed()
         .map((line) => [
@@ -225,9 +227,9 @@ function drawHours() {
   const all = rows.reduce((sum, row) => sum + row.value, 0);
   const parts = rows.map((row) => `${row.text} ${row.name}`).join(", ");
   const sentence = gettext("{duration} online: {parts}.", { duration: span(all), parts });
-  const onJobs = gettext("{share} of the time on jobs.", { share: share(rows[3].value / all) });
+  const onJobs = gettext("You spent {share} of that time on jobs.", { share: share(rows[3].value / all) });
   charts.parts("hours", rows, sentence);
-  $("hours-text").textContent = all ? `${sentence} ${onJobs}` : gettext("You were not online in this period.");
+  $("hours-text").textContent = all ? `${sentence} ${onJobs}` : gettext("You weren’t online during this period.");
 }
 
 let shownSheet = "";
@@ -244,7 +246,7 @@ async function loadTimesheet() {
   if (shownSheet === JSON.stringify(sheet)) return; // keep the keyboard focus
   shownSheet = JSON.stringify(sheet);
   const contest = (shiftRow) =>
-    shiftRow.decisionId && button(gettext("See or contest"), () => attempt(() => openDecision(shiftRow)));
+    shiftRow.decisionId && button(gettext("View or appeal"), () => attempt(() => openDecision(shiftRow)));
   $("shifts").replaceChildren(...timesheet(sheet, contest));
 }
 
@@ -262,13 +264,13 @@ async function askAdvice() {
     const place = [advice.centre.latitude, advice.centre.longitude].map((degrees = 0) => degrees.toFixed(4));
     $("advice").append(
       " ",
-      gettext("The advice lasts until {time}.", { time: when(advice.expireTime) }),
+      gettext("This suggestion is valid until {time}.", { time: when(advice.expireTime) }),
       " ",
-      el("a", { href: `geo:${place}` }, gettext("Centre of the area: {place}", { place: place.join(", ") })),
+      el("a", { href: `geo:${place}` }, gettext("Area centre: {place}", { place: place.join(", ") })),
     );
   } catch (problem) {
     $("advice").textContent = NOT_FREE.includes(problem.status)
-      ? gettext("You can ask when you are online without a job.")
+      ? gettext("Suggestions are only available when you’re online and not on a job.")
       : problem.message;
   }
 }
@@ -287,7 +289,7 @@ async function attempt(action) {
 
 /** @param {api.Decision} summary */
 function row(summary) {
-  const review = summary.review && (summary.review.answer ? gettext("answered") : gettext("contested"));
+  const review = summary.review && (summary.review.answer ? gettext("answered") : gettext("appealed"));
   return el(
     "li",
     {},
@@ -354,19 +356,19 @@ async function loadStanding() {
 
 async function loadMeasures() {
   const response = await ask("TransparencyService/GetMyMeasures", { courierId: me });
-  const { measures = [], time, currencyCode, currencyDigits, guarantees, comparison } = response;
+  const { measures = [], time, currencyCode, currencyDigits, guarantees } = response;
   const currency = { code: currencyCode, digits: currencyDigits ?? 0 };
   const starts = measures.flatMap((measure) => (measure.values ?? []).map((part) => part.startTime));
   const [start] = starts.sort((first, second) => epoch(first) - epoch(second));
   $("measures-window").textContent = start
     ? gettext(
-        "From {start} to {end}, unless a row says otherwise. Your numbers start again after five weeks without a shift.",
+        "These stats cover {start} to {end}, unless otherwise noted. They reset after five weeks without a shift.",
         { start: when(start), end: when(time) },
       )
     : "";
   /** @param {{ startTime?: string }} part */
   const windowOf = ({ startTime }) =>
-    startTime === time ? gettext("at present") : gettext("from {start} on", { start: when(startTime) });
+    startTime === time ? gettext("currently") : gettext("since {start}", { start: when(startTime) });
 
   const rows = measures.flatMap((measure) =>
     (measure.values ?? []).map((part, place) => [
@@ -374,8 +376,8 @@ async function loadMeasures() {
         "div",
         {},
         part.label
-          ? gettext("{measure}: {part}", { measure: translatedName(measure.name), part: translatedName(part.label) })
-          : translatedName(measure.name),
+          ? gettext("{measure}: {part}", { measure: words(measure.name), part: translatedName(part.label) })
+          : words(measure.name),
         part.startTime === start ? null : el("span", { class: "quiet" }, ` (${windowOf(part)})`),
         !place && MEANINGS[measure.slug] ? el("div", { class: "quiet" }, MEANINGS[measure.slug]) : null,
       ),
@@ -385,20 +387,19 @@ async function loadMeasures() {
   );
   $("measures").replaceChildren(
     table(
-      gettext("A cell is empty if there is nothing to compare, or if it would describe fewer than ten people"),
-      [gettext("measure"), [gettext("mine"), "number"], [gettext("all couriers"), "number"]],
+      gettext("Comparisons are left blank if there’s no data or they cover fewer than ten people"),
+      [gettext("stat"), [gettext("mine"), "number"], [gettext("all couriers"), "number"]],
       rows,
     ),
   );
   const topUp = measures
     .find((measure) => measure.slug === "floor_top_up")
     ?.values.find((part) => part.name === "minor_units");
-  const added = gettext("Guarantees have added {amount} so far, in the lines called “top up”.", {
+  const added = gettext("Guarantees have added {amount} to your pay so far.", {
     amount: money(topUp?.minorUnits, currency),
   });
   $("floor").textContent = [
-    ...(guarantees?.length ? guarantees : [gettext("The policy guarantees no pay beyond the price of each job.")]),
-    comparison,
+    ...(guarantees?.length ? guarantees : [gettext("You’re paid per job, with no guaranteed minimum.")]),
     topUp?.minorUnits && added,
   ]
     .filter(Boolean)

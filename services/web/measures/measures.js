@@ -25,7 +25,7 @@ async function followMeasures(seesCurves) {
     ]);
     boards ??= await startBoards($("boards"), seesCurves);
     boards.showValues(Object.fromEntries(measures.map((measure) => [measure.slug, valuesByKey(measure)])), audit);
-    if (!measures.length && !seesCurves) notice = gettext("Not shown until ten couriers have completed a job.");
+    if (!measures.length && !seesCurves) notice = gettext("Metrics appear once ten couriers have completed a job.");
   } catch (problem) {
     notice = problem.message;
   }
@@ -62,8 +62,8 @@ function documentsForm() {
     el(
       "div",
       { class: "fields" },
-      field(gettext("First month"), first, gettext("Empty: from the start")),
-      field(gettext("Last month"), last, gettext("Empty: until now")),
+      field(gettext("First month"), first, gettext("Leave blank for no start date")),
+      field(gettext("Last month"), last, gettext("Leave blank to include today")),
       field(gettext("Format"), format),
     ),
   );
@@ -73,9 +73,9 @@ function witnessSection({ person_id: personId, role }) {
   const section = keySection({
     personId,
     role,
-    title: gettext("Check that the past stays unchanged"),
+    title: gettext("Check records for tampering"),
     text: gettext(
-      "A program on your own computer can notice if past times, amounts or decisions are changed. Its key works until it is revoked.",
+      "Run a check from your own computer to detect changes to past times, amounts or decisions. The key works until it’s revoked.",
     ),
     action: gettext("Create a key"),
     explain: (key) => [

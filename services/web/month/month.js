@@ -1,4 +1,4 @@
-// The desk's Month tab: each person's fares, pay and cash.
+// The desk's Billing tab: each person's fares, pay and cash.
 import {
   amountText,
   CLIENT,
@@ -36,8 +36,8 @@ const TITLES = {
   ACCOUNT_CLIENT: gettext("Clients owe"),
   ACCOUNT_COURIER: gettext("Couriers are owed"),
   ACCOUNT_REVIEWER: gettext("Reviewers are owed"),
-  ACCOUNT_COURIER_CASH: gettext("Cash that couriers hold"),
-  ACCOUNT_CLIENT_CASH: gettext("Cash that we hold for clients"),
+  ACCOUNT_COURIER_CASH: gettext("Cash held by couriers"),
+  ACCOUNT_CLIENT_CASH: gettext("Cash held for clients"),
 };
 // Tables initially show only this many rows, to keep the page fast in a large market.
 const FIRST_ROWS = 100;
@@ -48,7 +48,7 @@ const isOpen = (period) => minorUnits(period.amounts.open) !== 0n;
 // The selected month, or an empty string for the current month.
 let chosen = "";
 
-/** Render the Month tab in an empty container. */
+/** Render the Billing tab in an empty container. */
 export async function showMonth(container) {
   const error = errorLine();
   const heading = el("h2", { tabindex: "-1", "aria-live": "polite" });
@@ -85,7 +85,7 @@ export async function showMonth(container) {
       } finally {
         await load();
       }
-      toast(net ? gettext("The amounts are netted.") : gettext("Marked as settled."));
+      toast(net ? gettext("Amounts netted.") : gettext("Marked as settled."));
     });
   const step = (months) =>
     attempting(error, () => {
@@ -96,7 +96,7 @@ export async function showMonth(container) {
   const askForAll = () => {
     const periods = summary.periods.filter(isOpen);
     const settleAll = settling(() => periods);
-    const question = ngettext("Is {count} amount paid?", "Are all {count} amounts paid?", periods.length);
+    const question = ngettext("Mark {count} balance as paid?", "Mark all {count} balances as paid?", periods.length);
     const dialog = openDialog(
       monthName(summary.month),
       [
@@ -163,7 +163,7 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
         "p",
         { class: "notice info" },
         gettext(
-          "Fares and pay count as paid at once, so only cash is left to settle. To settle everything by month, set payments.on_account in the policy.",
+          "Fares and earnings are treated as paid instantly, so you only need to settle cash. To settle everything monthly, set payments.on_account in the policy.",
         ),
       );
   const hourly = wagesSection({ month, wages }, actions.load);
@@ -178,7 +178,7 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
           "div",
           { class: "empty" },
           icon("cash"),
-          gettext("There are no amounts in this month. They appear when a job ends."),
+          gettext("Nothing to show for this month. Amounts appear when a job ends."),
         ),
       ),
     ];
@@ -194,7 +194,7 @@ function contentOf({ month, periods, wages, totals = [] }, policy, actions) {
       [gettext("Tax included"), clients.tax],
       hourly && [gettext("Gross wages"), sum(wages.map(({ grossMinorUnits }) => minorUnits(grossMinorUnits)))],
       (couriers.work || !hourly) && [gettext("Pay"), couriers.work],
-      [gettext("Cash taken by couriers"), cash.total],
+      [gettext("Cash collected by couriers"), cash.total],
       [gettext("Left to collect"), sum(due.filter((amount) => amount > 0n))],
       [gettext("Left to pay out"), -sum(due.filter((amount) => amount < 0n))],
     ]
@@ -264,8 +264,8 @@ function sectionOf(month, total, periods, actions, limit = FIRST_ROWS) {
       section.replaceWith(sectionOf(month, total, periods, actions, Infinity)),
     );
   const reversed = isDebt(total.account)
-    ? gettext("An amount below 0 is owed to the person.")
-    : gettext("An amount below 0 is owed to you.");
+    ? gettext("A negative amount means you owe them.")
+    : gettext("A negative amount means they owe you.");
   const note = periods.some(({ amounts }) => minorUnits(amounts.open) < 0n) && el("p", { class: "quiet" }, reversed);
   const section = el(
     "section",
@@ -338,9 +338,9 @@ async function openAccounts() {
     title,
     rows.length
       ? [
-          el("p", { class: "quiet" }, gettext("What is left to settle of all months together.")),
+          el("p", { class: "quiet" }, gettext("Outstanding balances across all months.")),
           framed(table(title, heads, rows)),
         ]
-      : el("p", { class: "empty" }, gettext("No account is open.")),
+      : el("p", { class: "empty" }, gettext("No outstanding balances.")),
   );
 }

@@ -21,7 +21,7 @@ import { AMOUNT, minorUnits, minorUnitsOf } from "/assets/shared/money.js";
 import { viewerId } from "/assets/shared/session.js";
 
 /**
- * Open the dialog for one of a month's periods. `reload()` refreshes the Month tab.
+ * Open the dialog for one of a month's periods. `reload()` refreshes the Billing tab.
  * @param {string} month
  * @param {api.Period} period
  */
@@ -108,15 +108,15 @@ function reversalOf({ personId, entrySequence: sequence, reversed, amounts }, cl
       dialog.close();
       close();
       await reload();
-      toast(gettext("The entry is reversed."));
+      toast(gettext("Entry reversed."));
     });
     const dialog = openDialog(
       gettext("Reverse"),
       el(
         "form",
         { onsubmit: send },
-        el("p", {}, gettext("An opposite entry is recorded, and the amount is open again.")),
-        field(gettext("Reason"), reason, gettext("The people concerned can read it.")),
+        el("p", {}, gettext("This adds a reversing entry, and the amount becomes due again.")),
+        field(gettext("Reason"), reason, gettext("Visible to the people involved.")),
         error,
         el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Confirm"))),
       ),
@@ -148,7 +148,7 @@ function paymentForm(month, period, close, reload) {
       } finally {
         await reload();
       }
-      toast(release ? gettext("Written off.") : gettext("The payment is recorded."));
+      toast(release ? gettext("Written off.") : gettext("Payment recorded."));
     });
   const values = { name: nameOf(period), amount: amountText(whole) };
   const form = el(
@@ -165,7 +165,7 @@ function paymentForm(month, period, close, reload) {
       "div",
       { class: "fields" },
       field(gettext("Amount"), amount),
-      field(gettext("Number of the payment or invoice"), reference),
+      field(gettext("Payment or invoice number"), reference),
       el(
         "div",
         { class: "buttons" },

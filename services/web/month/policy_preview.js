@@ -42,7 +42,7 @@ function describeWork({ couriers, fares, margin, repricedJobs = 0, completedJobs
     total: couriers.length,
     share: share(losers / couriers.length),
   });
-  const caption = gettext("Pay without tips, largest loss first");
+  const caption = gettext("Pay excluding tips, largest loss first");
   const heads = [gettext("current pay"), gettext("new pay"), gettext("difference")].map((head) => [head, "number"]);
   const payments = kept.map(({ reason, count }) => `${KEPT[reason]} (${count})`).join(", ");
   return [
@@ -58,8 +58,8 @@ function describeWork({ couriers, fares, margin, repricedJobs = 0, completedJobs
       { class: "scrolls", tabindex: 0, role: "region", "aria-label": caption },
       table(caption, [gettext("courier"), ...heads], couriers.map(courierRow)),
     ),
-    note(gettext("This is a short-run effect: it assumes that everyone works exactly as before.")),
-    payments && note(gettext("Kept as paid: {payments}.", { payments })),
+    note(gettext("This short-term estimate assumes everyone works exactly as before.")),
+    payments && note(gettext("Not recalculated: {payments}.", { payments })),
     policyChanges && note(gettext("The policy changed during this period. The baseline uses current prices.")),
   ].filter(Boolean);
 }
@@ -88,8 +88,8 @@ export function policyPreview() {
       const { preview = {} } = await ask("OversightService/PreviewPolicy", { policy }, signal);
       const parameters = preview.unevaluatedParameters?.join(", ");
       element.replaceChildren(...(preview.couriers ? describeWork(preview) : []));
-      if (preview.endTime && !preview.couriers) element.append(note(gettext("There is no recent work to reprice.")));
-      if (parameters) element.append(note(gettext("The preview cannot evaluate: {parameters}.", { parameters })));
+      if (preview.endTime && !preview.couriers) element.append(note(gettext("There are no recent jobs to reprice.")));
+      if (parameters) element.append(note(gettext("Not included in the preview: {parameters}.", { parameters })));
       element.prepend(...(preview.warnings ?? []).map((text) => el("p", { class: "error" }, text)));
       return Boolean(preview.couriers || preview.warnings);
     } catch (problem) {

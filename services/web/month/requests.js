@@ -75,7 +75,7 @@ export async function settle(month, openPeriods, { partMinorUnits, reference, re
     await ask("OperationsService/SettleMonth", request).catch((problem) => {
       throw problem.code === "failed_precondition"
         ? new Error(
-            gettext("An amount has changed meanwhile, so it was not settled. Check the new amounts, and try again."),
+            gettext("An amount changed in the meantime and wasn’t settled. Check the new amounts and try again."),
           )
         : problem;
     });

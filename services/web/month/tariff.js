@@ -11,8 +11,8 @@ import { viewerId } from "/assets/shared/session.js";
 
 const KINDS = { JOB_KIND_RIDE: gettext("Rides"), JOB_KIND_DELIVERY: gettext("Deliveries") };
 const OWN = {
-  JOB_KIND_RIDE: gettext("Own prices for rides"),
-  JOB_KIND_DELIVERY: gettext("Own prices for deliveries"),
+  JOB_KIND_RIDE: gettext("Custom prices for rides"),
+  JOB_KIND_DELIVERY: gettext("Custom prices for deliveries"),
 };
 
 /**
@@ -82,10 +82,10 @@ export async function openTariff(clientId) {
     return ofKind;
   });
   const reason = el("input", { required: true, maxlength: 400 });
-  content.push(field(gettext("Reason"), reason, gettext("The client can read it.")));
-  const title = gettext("Tariff of {name}", { name: profile?.displayName || clientId });
+  content.push(field(gettext("Reason"), reason, gettext("Visible to the client.")));
+  const title = gettext("Tariff for {name}", { name: profile?.displayName || clientId });
   const hint = gettext(
-    "Prices are in {currency} and include tax. They apply to new jobs. Couriers get the pay of the policy.",
+    "Prices are in {currency}, include tax and apply to new jobs. Courier pay is still set by the policy.",
     { currency: market.currency.code },
   );
   openForm(title, hint, content, tariff.version, async () => {
@@ -97,7 +97,7 @@ export async function openTariff(clientId) {
       fares: editors.filter(({ element }) => !element.disabled).map(({ read }) => read()),
       clearFares: true,
     });
-    return gettext("The tariff is saved.");
+    return gettext("Tariff saved.");
   });
 }
 
@@ -113,8 +113,8 @@ async function latestPolicy() {
 function openPolicyForm({ title, hint, content, name, read }, edited, onPublished) {
   const wait = edited.effectiveTime ? epoch(edited.effectiveTime) - market.time : edited.notice;
   const start = wait
-    ? gettext("Changes take effect {duration} after their publication.", { duration: span(wait) })
-    : gettext("Changes take effect at once.");
+    ? gettext("Changes take effect {duration} after you publish them.", { duration: span(wait) })
+    : gettext("Changes take effect immediately.");
   const preview = policyPreview();
   let previewed = "";
   const dialog = openForm(title, `${hint} ${start}`, [...content, preview.element], null, async () => {
@@ -153,7 +153,7 @@ export async function openMarketTariff(name, onPublished) {
   const editors = edited.policy[name].map((tariff) => tariffEditor(titleOf(KINDS[tariff.kind], tariff), tariff, zones));
   const form = {
     title: name === "fares" ? gettext("Edit fares") : gettext("Edit pay"),
-    hint: gettext("Amounts are in {currency}, and apply to new jobs.", { currency: market.currency.code }),
+    hint: gettext("Amounts are in {currency} and apply to new jobs.", { currency: market.currency.code }),
     content: editors.flatMap(({ element }) => [el("h3", {}, element.ariaLabel), element]),
     name,
     read: () => editors.map(({ read }) => read()),
@@ -166,11 +166,11 @@ export async function openMarketWage(onPublished) {
   const edited = await latestPolicy();
   const { employment } = edited.policy;
   const wage = el("input", { ...AMOUNT, required: true, autofocus: true, value: typedAmount(employment?.hourlyWage) });
-  const label = gettext("Gross wage for an hour, in {currency}", { currency: market.currency.code });
+  const label = gettext("Gross hourly wage in {currency}", { currency: market.currency.code });
   const form = {
     title: gettext("Edit wage"),
-    hint: gettext("It applies to new shifts of couriers who have no wage of their own."),
-    content: [field(label, wage, gettext("0 means that couriers are paid by the job."))],
+    hint: gettext("Applies from the next shift to couriers without an individual wage."),
+    content: [field(label, wage, gettext("Enter 0 to pay couriers per job."))],
     name: "employment",
     read: () => ({ ...employment, hourlyWage: minorUnitsOf(wage.value) }),
   };

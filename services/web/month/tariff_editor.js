@@ -36,9 +36,9 @@ const OF_TRIP = [
   ["perStop", gettext("Per extra stop"), MONEY],
   ["minimum", gettext("Minimum"), MONEY],
   ["waitingPerMinute", gettext("Waiting, per minute"), MONEY],
-  ["waitingFree", gettext("Free minutes of waiting"), MINUTES],
+  ["waitingFree", gettext("Free waiting (minutes)"), MINUTES],
   ["urgent", gettext("Per urgent job"), MONEY],
-  ["urgentWithin", gettext("Urgent if due within, in minutes"), MINUTES],
+  ["urgentWithin", gettext("Urgent if due within (minutes)"), MINUTES],
 ];
 const OF_LOAD = [
   ["perParcel", gettext("Per extra parcel"), MONEY],
@@ -122,7 +122,7 @@ function examplesOf({ kind, zonePrices, distanceBands, urgent }) {
 /** @param {api.Tariff} tariff */
 async function pricedExamples(tariff) {
   if (Number(tariff.urgent) && !tariff.urgentWithin)
-    throw new Error(gettext("Enter within how many minutes an urgent job is due."));
+    throw new Error(gettext("Enter the time limit for urgent jobs, in minutes."));
   const examples = examplesOf(tariff);
   const { prices } = await ask("OperationsService/PreviewTariff", { tariff, examples: examples.map(([, job]) => job) });
   /**
@@ -164,18 +164,18 @@ export function tariffEditor(label, tariff, zones, usual = null) {
   );
   const bands = listOf(
     gettext("Add a distance band"),
-    gettext("The farthest band that a trip reaches adds its amount."),
+    gettext("Only the highest band a trip reaches is added."),
     [["fromMetres", gettext("From km"), KM], ADDS],
     tariff.distanceBands,
     changed,
   );
   const byZone = listOf(
     gettext("Add a price by zone"),
-    gettext("The first row that matches pickup and drop-off counts. A flat price replaces the price of the trip."),
+    gettext("The first row that matches the pickup and drop-off applies. A flat price replaces the normal trip price."),
     [
       ["fromZone", gettext("From zone"), zoneOf(zones)],
       ["toZone", gettext("To zone"), zoneOf(zones)],
-      ["flat", gettext("Kind of price"), FLAT],
+      ["flat", gettext("Price type"), FLAT],
       ["amount", gettext("Amount"), MONEY],
     ],
     tariff.zonePrices,

@@ -18,7 +18,7 @@ import { viewerId } from "/assets/shared/session.js";
 import { hoursText, shiftTimes, timesheet } from "/assets/shared/timesheet.js";
 
 /**
- * Create the wages table, or return an empty string if there are no wages. `reload()` refreshes the Month tab.
+ * Create the wages table, or return an empty string if there are no wages. `reload()` refreshes the Billing tab.
  * @param {api.GetMonthResponse} response
  */
 export function wagesSection({ month, wages = [] }, reload) {
@@ -40,7 +40,7 @@ export function wagesSection({ month, wages = [] }, reload) {
     "section",
     { class: "card stack month-role" },
     el("h3", {}, title),
-    el("p", { class: "quiet" }, gettext("Give these to your payroll. They are not part of the amounts to settle.")),
+    el("p", { class: "quiet" }, gettext("Pay these through payroll. They aren’t included in the amounts to settle.")),
     framed(table(title, [gettext("Name"), [gettext("Hours"), "number"], [gettext("Gross wages"), "number"]], rows)),
   );
 }
@@ -68,7 +68,7 @@ export function openTimesheet(person, month = "", changed = () => {}) {
     dialog.querySelector("h2").focus();
   });
   const add = el("div", { class: "buttons end" }, button(gettext("Add a shift"), correct({})));
-  const dialog = openDialog(gettext("Timesheet of {name}", { name: nameOf(person) }), [error, body, add]);
+  const dialog = openDialog(gettext("Timesheet for {name}", { name: nameOf(person) }), [error, body, add]);
   load();
 }
 
@@ -104,10 +104,10 @@ function openCorrection(courierId, shift, done) {
   const form = el(
     "form",
     { class: "stack", onsubmit },
-    field(gettext("Start of the shift"), start),
-    field(gettext("End of the shift"), end),
+    field(gettext("Start of shift"), start),
+    field(gettext("End of shift"), end),
     field(gettext("Breaks in minutes"), breaks),
-    field(gettext("Reason"), reason, gettext("The courier reads it, and can contest the correction.")),
+    field(gettext("Reason"), reason, gettext("The courier will see this and can appeal the correction.")),
     error,
     el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Save"))),
   );

@@ -32,12 +32,12 @@ function openTip({ jobId, clientId }, done) {
     field(
       gettext("Tip ({currency})", { currency: market.currency.code }),
       amount,
-      gettext("It is added to your bill. The driver gets all of it."),
+      gettext("The tip is added to your bill, and 100% goes to your driver."),
     ),
     error,
-    el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Send the tip"))),
+    el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Send tip"))),
   );
-  const dialog = openDialog(gettext("Give a tip"), form, "narrow");
+  const dialog = openDialog(gettext("Add a tip"), form, "narrow");
 }
 
 /** @param {api.Job} ride */
@@ -72,8 +72,8 @@ async function openContest({ jobId, clientId, priceDecisionId, change }) {
   const content =
     contested(decision.review) ??
     contestForm(decision, clientId) ??
-    el("p", {}, gettext("The time to contest this fare is over."));
-  openDialog(gettext("Contest the fare"), content, "narrow");
+    el("p", {}, gettext("The deadline to appeal this fare has passed."));
+  openDialog(gettext("Appeal the fare"), content, "narrow");
 }
 
 /**
@@ -86,8 +86,8 @@ export function afterRideButtons(ride, policy, error, done) {
     ride.state === "JOB_STATE_COMPLETED" && market.time < epoch(ride.endReportTime ?? ride.endTime) + seconds(window);
   const contest = attempting(error, () => openContest(ride));
   return [
-    isWithin(policy.jobs.tipWindow) && button(gettext("Give a tip"), () => openTip(ride, done), { icon: "cash" }),
+    isWithin(policy.jobs.tipWindow) && button(gettext("Add a tip"), () => openTip(ride, done), { icon: "cash" }),
     isWithin(policy.ratings?.window) && button(gettext("Rate the ride"), () => openRating(ride), { icon: "star" }),
-    ride.money?.fareMinorUnits && button(gettext("Contest the fare"), contest),
+    ride.money?.fareMinorUnits && button(gettext("Appeal the fare"), contest),
   ].filter(Boolean);
 }

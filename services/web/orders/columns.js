@@ -12,7 +12,7 @@ const NAMES = {
   "": gettext("Do not import"),
   reference: gettext("Reference"),
   address: gettext("Address"),
-  address_2: gettext("Second line of the address"),
+  address_2: gettext("Address line 2"),
   house_number: gettext("House number"),
   postcode: gettext("Postcode"),
   city: gettext("City"),
@@ -26,18 +26,18 @@ const NAMES = {
   date: gettext("Date"),
   pickup_after: gettext("Pickup from"),
   pickup_before: gettext("Pickup by"),
-  pickup_window: gettext("Time window of the pickup"),
+  pickup_window: gettext("Pickup window"),
   deliver_after: gettext("Deliver from"),
   deliver_before: gettext("Deliver by"),
   window: gettext("Time window"),
   ...Object.fromEntries(COUNTS.map(({ name, label }) => [name, label])),
   weight: gettext("Weight"),
   goods: gettext("Goods"),
-  items: gettext("Articles"),
-  quantity: gettext("Quantity of the article"),
+  items: gettext("Items"),
+  quantity: gettext("Item quantity"),
   cash: gettext("Cash to collect"),
   proof: gettext("Proof"),
-  client: gettext("Client who pays"),
+  client: gettext("Paying client"),
 };
 const kilograms = new Intl.NumberFormat(language, { style: "unit", unit: "kilogram" });
 
@@ -49,7 +49,7 @@ export class ColumnChoices {
   element = el(
     "details",
     { hidden: true },
-    el("summary", {}, gettext("Say what each column is")),
+    el("summary", {}, gettext("Match your columns")),
     this.#advice,
     this.#fields,
   );
@@ -78,7 +78,7 @@ export class ColumnChoices {
   show({ columns = [], ignoredColumns = [], guessedColumns = [] }) {
     const guessed = columns.filter(({ column }) => guessedColumns.includes(column)).map(({ heading }) => heading);
     this.#advice.textContent = guessed.length
-      ? gettext("Check that these are the right columns: {names}", { names: guessed.join(", ") })
+      ? gettext("Check that these columns are matched correctly: {names}", { names: guessed.join(", ") })
       : "";
     const meanings = new Map([...guessed, ...ignoredColumns].map((heading) => [heading, ""]));
     for (const { heading, column } of columns) meanings.set(heading, column);

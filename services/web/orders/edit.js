@@ -66,7 +66,7 @@ export class JobEdit {
       "div",
       { class: "stack", hidden: job.clientId === viewerId() },
       field(gettext("Reason"), this.reason),
-      el("label", { class: "check" }, this.waive, gettext("Waive a higher fare")),
+      el("label", { class: "check" }, this.waive, gettext("Waive fare increase")),
     );
   }
 
@@ -87,8 +87,8 @@ export class JobEdit {
     const fee = change.cancellationFeeMinorUnits;
     const notes = [
       change.fareDifferenceMinorUnits &&
-        gettext("The price was {price}.", { price: moneyOf(change.before.fare.total) }),
-      fee && gettext("Ending the reservation costs {price}.", { price: money(fee, market.currency) }),
+        gettext("The previous price was {price}.", { price: moneyOf(change.before.fare.total) }),
+      fee && gettext("Cancelling the reservation costs {price}.", { price: money(fee, market.currency) }),
       change.needsAnswer && words.needsAnswer,
       change.releasesCourier && words.releases,
       ...(change.delays ?? []).map((delay) => `${capital(delay)}.`),

@@ -1,44 +1,42 @@
 // Shared form components: the client, address and job kind fields, and error messages.
 import { combobox } from "/assets/orders/combobox.js";
-import { ask, requestId } from "/assets/shared/calls.js";
+import { ask, detailOf, requestId } from "/assets/shared/calls.js";
 import { choice, el, field, PHONE } from "/assets/shared/elements.js";
 import { placeName } from "/assets/shared/formats.js";
 import { gettext } from "/assets/shared/language.js";
+import { PERSON_ID } from "/assets/shared/names.js";
 import { viewerId } from "/assets/shared/session.js";
 
 export const DELIVERY = "JOB_KIND_DELIVERY";
-const CLIENT_ID = /^[\w.:@-]+$/;
 const POSITION = /^(-?\d+\.\d+)\s*[,; ]\s*(-?\d+\.\d+)$/;
 
 // --- Errors
 
-const PAST = gettext("This time has passed. Choose a later one.");
+const PAST = gettext("This time is in the past. Choose a later one.");
 // Translated messages by error reason. For other reasons, the server's English message is more specific.
 const SENTENCES = {
-  ADDRESS_UNCLEAR: gettext("The map has no clear match for this address."),
-  ADDRESS_NOT_FOUND: gettext("This address is not on the map."),
-  NO_ADDRESS: gettext("Write where the job goes."),
-  NO_PICKUP: gettext("Set the usual pickup above, or add a column for it."),
-  NO_GEOCODER: gettext("This market cannot search addresses. Use the map, or write latitude and longitude."),
-  NO_START: gettext("For a later day, say when the job can begin."),
+  ADDRESS_UNCLEAR: gettext("We couldn’t find an exact match for this address."),
+  ADDRESS_NOT_FOUND: gettext("We couldn’t find this address."),
+  NO_ADDRESS: gettext("Enter a drop-off address."),
+  NO_PICKUP: gettext("Set a default pickup address above, or add a column for it."),
+  NO_GEOCODER: gettext("Address search isn’t available here. Use the map, or enter a latitude and longitude."),
+  NO_START: gettext("To order for a later day, enter the earliest pickup time."),
   PAST_SCHEDULE: PAST,
-  PAST_PROMISE: gettext("This time has passed, or is before the job can begin."),
-  BAD_AMOUNT: gettext("Write an amount such as 12.50, without a thousands separator."),
-  BAD_WEIGHT: gettext("Write a weight such as 2.5 kg, without a thousands separator."),
-  BAD_PHONE: gettext("Write one whole phone number, with its leading 0 or its country code."),
-  BAD_GOODS: gettext("Write meal, express or parcel, or nothing."),
-  BAD_CLIENT: gettext("Write the name or id of one of your clients, or say above what this column is."),
-  BAD_PROOF: gettext("Write code, photo or signature, or nothing."),
+  PAST_PROMISE: gettext("This time is in the past or before the earliest pickup."),
+  BAD_AMOUNT: gettext("Enter an amount such as 12.50, without a thousands separator."),
+  BAD_WEIGHT: gettext("Enter a weight such as 2.5 kg, without a thousands separator."),
+  BAD_PHONE: gettext("Enter one full phone number, starting with 0 or the country code."),
+  BAD_GOODS: gettext("Enter “meal”, “express” or “parcel”, or leave it blank."),
+  BAD_CLIENT: gettext("Enter an existing client’s name or ID, or match this column to a different field above."),
+  BAD_PROOF: gettext("Enter “code”, “photo” or “signature”, or leave it blank."),
   ALREADY_RATED: gettext("You have already rated this ride."),
   REFERENCE_REPEATED: gettext(
-    "These rows have one reference, but differ here. Correct one, or give each order its own reference.",
+    "These rows share a reference but have different values here. Correct one, or give each order its own reference.",
   ),
 };
 export const sentenceOf = (reason, fallback) =>
   SENTENCES[reason] ?? `${fallback.charAt(0).toUpperCase()}${fallback.slice(1)}`;
 
-const detailOf = (problem, type) =>
-  problem.details?.find((detail) => detail.type === `google.rpc.${type}`)?.debug ?? {};
 export const reasonOf = (problem) => detailOf(problem, "ErrorInfo").reason;
 
 /**
@@ -62,7 +60,7 @@ export class AddressField {
 
   /** Suggestions near the position from `near()`, and past recipients of the client from `clientId()`, rank first. */
   constructor(label, changed, near = () => undefined, clientId = () => undefined) {
-    this.input = el("input", { maxlength: 200, placeholder: gettext("Street and number, or a name") });
+    this.input = el("input", { maxlength: 200, placeholder: gettext("Address or place name") });
     this.element = combobox(
       label,
       this.input,
@@ -150,7 +148,7 @@ export class ClientField {
   constructor(clientId, changed) {
     this.input = el("input", { maxlength: 100, placeholder: gettext("Name or phone number"), autofocus: !clientId });
     this.phone = el("input", PHONE);
-    const phoneField = field(gettext("Phone of the new client"), this.phone);
+    const phoneField = field(gettext("New client’s phone"), this.phone);
     const chosen = (profile) => {
       this.#isNew = Boolean(profile && !profile.personId);
       this.profile = this.#isNew ? { ...profile, personId: newId(profile.displayName) } : profile;
@@ -212,7 +210,7 @@ async function searchClients(text, signal) {
 }
 
 async function hasOrdered(clientId, signal) {
-  if (!CLIENT_ID.test(clientId)) return false;
+  if (!PERSON_ID.test(clientId)) return false;
   const { jobs = [] } = await ask("OperationsService/ListJobs", { filter: { clientId }, pageSize: 1 }, signal);
   return jobs.length > 0;
 }
@@ -245,5 +243,5 @@ export const goodsChoice = (unspecified) =>
     ["GOODS_UNSPECIFIED", unspecified],
     ["GOODS_MEAL", gettext("Meal: cooked to order")],
     ["GOODS_EXPRESS", gettext("Express: ready and urgent")],
-    ["GOODS_PARCEL", gettext("Parcel: in a tour")],
+    ["GOODS_PARCEL", gettext("Parcel: multi-stop route")],
   ]);

@@ -72,7 +72,7 @@ export async function openOrderForm({ clientId = "", onPlaced = () => {}, like =
 export async function openEditForm(jobId, onChanged) {
   const changed = (job) => {
     onChanged();
-    toast(changeSentence(job) ?? gettext("Job #{number} is changed.", { number: job.number }));
+    toast(changeSentence(job) ?? gettext("Job #{number} updated.", { number: job.number }));
   };
   try {
     const [policy, { job }] = await Promise.all([loadMarket(), ask("JobService/GetJob", { jobId })]);
@@ -227,7 +227,7 @@ class OrderForm {
       reference: input({ maxlength: 64, autocomplete: "off" }),
       collectMinorUnits: input(AMOUNT),
       agreedFareMinorUnits: input(AMOUNT),
-      goods: goodsChoice(gettext("As usual")),
+      goods: goodsChoice(gettext("Default")),
       proof: choice({}, [
         ["", gettext("none")],
         ["PROOF_KIND_CODE", gettext("code")],
@@ -241,8 +241,8 @@ class OrderForm {
     // For rides, selects which of TIMES is booked. Empty means now.
     this.when = choice({ onchange: () => this.#whenChanged() }, [
       ["", gettext("Now")],
-      ["pickupAfter", gettext("Pickup at a time")],
-      ["dropoffBefore", gettext("Arrive by a time")],
+      ["pickupAfter", gettext("Set pickup time")],
+      ["dropoffBefore", gettext("Set arrival time")],
     ]);
     this.payment = choice({}, [
       ["account", gettext("On account")],
@@ -257,7 +257,7 @@ class OrderForm {
       "label",
       { class: "check quiet", hidden: true },
       this.remember,
-      gettext("Remember as the usual pickup"),
+      gettext("Save as default pickup"),
     );
     this.price = el("div", { class: "price", role: "status" });
     this.lines = el("p", { class: "quiet price-lines" });
@@ -325,12 +325,12 @@ class OrderForm {
       ...contact,
       field(gettext("Goods"), inputs.goods),
       folded(
-        gettext("Contact and notes for the pickup"),
-        fields([gettext("Sender"), sender.contactName], [gettext("Phone of the sender"), sender.phone]),
-        field(gettext("Notes for the pickup"), sender.instructions),
+        gettext("Pickup contact and notes"),
+        fields([gettext("Sender"), sender.contactName], [gettext("Sender’s phone"), sender.phone]),
+        field(gettext("Pickup notes"), sender.instructions),
       ),
       folded(
-        gettext("Later, or in a time window"),
+        gettext("Schedule for later"),
         fields([gettext("Day"), inputs.day]),
         fields([gettext("Pickup from"), inputs.pickupAfter], [gettext("Pickup by"), inputs.pickupBefore]),
         fields([gettext("Deliver from"), inputs.dropoffAfter], [gettext("Deliver by"), inputs.dropoffBefore]),
@@ -356,7 +356,11 @@ class OrderForm {
         [gettext("Arrive by"), inputs.dropoffBefore],
       ),
       fields(...this.#amountRows()),
-      el("small", { class: "quiet" }, gettext("Count a passenger who stays in a wheelchair only under “Wheelchairs”.")),
+      el(
+        "small",
+        { class: "quiet" },
+        gettext("Count passengers travelling in a wheelchair under “Wheelchairs”, not “People”."),
+      ),
       this.takesCash && field(gettext("Payment"), this.payment),
       ...contact,
       !this.edit && this.repeat.element,
@@ -426,7 +430,7 @@ class OrderForm {
       el("div", { class: "last" }, this.error, this.price, submit),
     );
     const title = this.edit ? gettext("Edit job #{number}", this.edit.job) : gettext("New order");
-    this.#dialog = openDialog(this.repeat.series ? gettext("Edit the recurring order") : title, form, "wide");
+    this.#dialog = openDialog(this.repeat.series ? gettext("Edit recurring order") : title, form, "wide");
     if (order) {
       this.#fill(order);
       this.#aimed = this.dropoff;
@@ -439,7 +443,7 @@ class OrderForm {
     });
     this.#changed();
     const [map, { geojson }] = await Promise.all([
-      StreetMap.open(this.canvas, gettext("Map of the order")),
+      StreetMap.open(this.canvas, gettext("Order map")),
       ask("OversightService/GetZones"),
     ]);
     if (!this.#dialog.open) {
@@ -516,8 +520,8 @@ class OrderForm {
   #aim(stop) {
     this.#aimed = stop;
     this.hint.textContent = stop.isRough
-      ? gettext("The map knows only the street. Click the map to move the pin to the door.")
-      : gettext("Click the map to set: {stop}", { stop: stop.input.labels[0].textContent });
+      ? gettext("We found the street but not the building. Click the map to move the pin to the entrance.")
+      : gettext("Click the map to fill in “{stop}”", { stop: stop.input.labels[0].textContent });
   }
 
   async #clicked(position) {
@@ -561,8 +565,8 @@ class OrderForm {
     if (this.#kind !== this.#shownKind) this.#showKind();
     if (this.#kind === RIDE) this.#showRideTimes();
     const usual = this.client.profile?.place;
-    const once = this.edit ? gettext("Save the changes") : gettext("Place the order");
-    const label = this.repeat.isOn ? gettext("Save the recurring order") : once;
+    const once = this.edit ? gettext("Save changes") : gettext("Place order");
+    const label = this.repeat.isOn ? gettext("Save recurring order") : once;
     if (this.submit.textContent !== label) this.submit.textContent = label; // a new text node would swallow a click
     const load = this.#load();
     for (const { name, unit } of amountsOf(this.#kind))
@@ -586,7 +590,7 @@ class OrderForm {
       el(
         "span",
         { class: "quiet" },
-        request ? gettext("Calculating the price…") : gettext("The price appears when the order is complete."),
+        request ? gettext("Calculating the price…") : gettext("Fill in the order details to see the price."),
       ),
     );
     if (request) this.#timer = setTimeout(() => this.#quote(request), PAUSE_MS);
@@ -617,18 +621,18 @@ class OrderForm {
   /** @param {api.Quote & { notes?: string }} quote */
   #showPrice(quote) {
     const pickup =
-      quote.expectedPickupTime && gettext("pickup about {time}", { time: shortTime(quote.expectedPickupTime) });
+      quote.expectedPickupTime && gettext("pickup around {time}", { time: shortTime(quote.expectedPickupTime) });
     const arrival = quote.arrival?.medianTime && wordsOf(this.#kind).arrival(shortTime(quote.arrival.medianTime));
     const surge = quote.fare.lines?.find(({ kind }) => kind === "PRICE_LINE_KIND_SURGE")?.minorUnits;
     const isAgreed = this.edit?.job.hasAgreedFare || this.#agreedMinorUnits();
     const remarks = [
       quote.shortage && wordsOf(this.#kind)[quote.shortage],
-      quote.tripSource === "TRIP_SOURCE_OFF_MAP" && gettext("approximate: the trip leaves the map"),
+      quote.tripSource === "TRIP_SOURCE_OFF_MAP" && gettext("approximate (part of the trip is outside the map area)"),
       !isAgreed && surge && gettext("includes {amount} surge", { amount: money(surge, market.currency) }),
       !isAgreed &&
         this.#kind === RIDE &&
         this.policy.payments?.taximeter &&
-        gettext("estimate: the taximeter sets the fare"),
+        gettext("estimate (the final fare is metered)"),
     ];
     const price = moneyOf(quote.fare.total);
     this.lines.textContent = (quote.fare.lines ?? [])
@@ -746,7 +750,7 @@ class OrderForm {
       ...this.#stops.map(
         ({ place, input }) => !place && [input, gettext("Choose an address from the list, or click the map.")],
       ),
-      this.repeat.isOn && !this.#bookedClock() && [start, gettext("Enter the time of day that repeats.")],
+      this.repeat.isOn && !this.#bookedClock() && [start, gettext("Enter a time for the recurring order.")],
       isLater && !booked && !this.repeat.isOn && !this.#bookedClock() && [start, sentenceOf("NO_START")],
       booked && !booked.value && !this.repeat.isOn && [booked, gettext("Enter a time.")],
       ...[this.client.phone, this.repeat.until, ...this.#controls()].map(
@@ -767,7 +771,7 @@ class OrderForm {
       const amount = first === "load" && (this.amounts[last] ?? this.amounts[amountsOf(this.#kind)[0].name]);
       const inputs = this.#kind === DELIVERY && path.startsWith("spec.content.pickup.") ? this.sender : this.inputs;
       const control = stop?.input ?? (amount || inputs[last]);
-      return [isShown(control) ? control : undefined, wordsOf(this.#kind).reword(sentence)];
+      return [isShown(control) ? control : undefined, sentence];
     });
   }
 
@@ -812,7 +816,7 @@ class OrderForm {
     await this.#saveClient();
     await this.repeat.save(this.#request(true));
     this.#dialog.close();
-    toast(gettext("The recurring order is saved."));
+    toast(gettext("Recurring order saved."));
     this.placed();
   }
 

@@ -97,8 +97,11 @@ function matchLine({ field, text = "", found = "", approximate }) {
  */
 function warningOf({ status, wasEdited, isMoved, spec, similarNumber: number }) {
   if (status === MISSING)
-    return gettext("The file no longer has this order. If a courier has accepted it, cancelling it can cost a fee.");
-  if (status === DIFFERS && isMoved) return gettext("This order is placed for another day. Tick the row to move it.");
+    return gettext(
+      "This order is no longer in the file. If a courier already accepted it, a cancellation fee may apply.",
+    );
+  if (status === DIFFERS && isMoved)
+    return gettext("This order is booked for a different day. Tick the row to reschedule it.");
   if (number && spec.reference)
     return gettext(
       "Job #{number} has the same reference, address or recipient. If this row replaces it, cancel that job.",
@@ -109,7 +112,7 @@ function warningOf({ status, wasEdited, isMoved, spec, similarNumber: number }) 
       number,
     });
   if (status === DIFFERS && wasEdited)
-    return gettext("This job was edited after its import. Tick the row if the file is right.");
+    return gettext("This job was edited after it was imported. Tick the row to use the file’s version.");
   return null;
 }
 
@@ -135,7 +138,7 @@ class Import {
       this.pickup.set(this.client.profile?.place ?? null);
       this.#check();
     });
-    this.pickup = new AddressField(gettext("Usual pickup"), () => {
+    this.pickup = new AddressField(gettext("Default pickup"), () => {
       if (this.pickup.place) this.#check(true);
     });
     const kinds = kindChoice(policy);
@@ -147,7 +150,7 @@ class Import {
       "label",
       { class: "check", hidden: true },
       this.repeats,
-      gettext("The rows with another date are new orders"),
+      gettext("Treat rows with a different date as new orders"),
     );
     this.fileName = el("strong", {}, gettext("Drop a CSV or XLSX file here, or choose one"));
     this.progress = el("progress", { hidden: true, "aria-label": gettext("Rows") });
@@ -185,7 +188,9 @@ class Import {
       el(
         "span",
         { class: "quiet" },
-        gettext("One order in each row, with a column “Address”. No reference is placed twice."),
+        gettext(
+          "Use one row per order and include an “Address” column. Orders with the same reference are only placed once.",
+        ),
       ),
       picker,
     );
@@ -232,7 +237,7 @@ class Import {
     await this.#check();
     await this.#chooseAgain();
     if (!isUsable)
-      this.error.textContent = gettext("The file is empty, or larger than 512 KiB. Copy the orders into a new one.");
+      this.error.textContent = gettext("The file is empty or larger than 512 KiB. Copy the orders into a new file.");
   }
 
   /** Send the file and show the rows, paging through the results. Rows already received stay visible on failure. */
@@ -262,7 +267,7 @@ class Import {
         Object.assign(this.progress, { max: page.totalRows, value: rows.length });
         this.columns.show(page);
         this.notice.textContent = page.ignoredColumns
-          ? gettext("These columns are unknown or hidden, and are not imported: {names}", {
+          ? gettext("These columns are hidden or unrecognised and won’t be imported: {names}", {
               names:
                 page.ignoredColumns.slice(0, SHOWN_COLUMNS).join(", ") +
                 (page.ignoredColumns[SHOWN_COLUMNS] ? ", …" : ""),
@@ -471,7 +476,7 @@ class Import {
         : [gettext("no longer in the file"), "warn"],
       [DIFFERS]: [gettext("differs from #{number}", { number }), "warn"],
       [CHANGED]: [gettext("#{number} changed", { number }), "good"],
-      [ASKED]: [gettext("the courier is asked"), "info"],
+      [ASKED]: [gettext("waiting for courier"), "info"],
       [NEW]: [gettext("new"), "info"],
       [PLACED]: [gettext("placed as #{number}", { number }), "good"],
       [ALREADY]: [gettext("already imported as #{number}", { number })],
@@ -504,12 +509,12 @@ class Import {
     const sentence = sentenceOf(reason, message);
     const search =
       endOf(row) &&
-      new AddressField(gettext("Search another address for row {row}", { row: row.row }), () => {
+      new AddressField(gettext("Find another address for row {row}", { row: row.row }), () => {
         if (!search.place) return;
         const { position, label } = search.place;
         this.#choose(row, { position, label });
       });
-    if (search) search.input.placeholder = gettext("A place nearby, or latitude and longitude");
+    if (search) search.input.placeholder = gettext("Nearby place, or latitude and longitude");
     return el(
       "div",
       { class: "stack advice" },

@@ -89,7 +89,7 @@ function pickupTimeOf(ride) {
   if (freeWaitEndTime) return gettext("free waiting until {time}", { time: shortTime(freeWaitEndTime) });
   if (ride.state === "JOB_STATE_AT_PICKUP" && !ride.courier?.isAwayFromPickup) return "";
   if (ride.courier?.isPositionStale && epoch(expectedPickupTime) < market.time) return gettext("no live location");
-  if (expectedPickupTime) return gettext("pickup about {time}", { time: shortTime(expectedPickupTime) });
+  if (expectedPickupTime) return gettext("pickup around {time}", { time: shortTime(expectedPickupTime) });
   const due = duePickupOf(ride);
   return due !== ride.placeTime && epoch(due) > market.time
     ? gettext("pickup at {time}", { time: shortTime(due) })
@@ -159,7 +159,7 @@ function show() {
       "p",
       {},
       jobs.length
-        ? gettext("No order matches.")
+        ? gettext("No matching orders.")
         : gettext("No orders yet. Enter your first one, or import a spreadsheet."),
     ),
   );
@@ -181,7 +181,7 @@ function openJob(jobId) {
   });
   const cancel = attempting(error, () => confirmCancel(job));
   const offers = {
-    cancel: () => button(gettext("Cancel the order"), cancel, { class: "danger" }),
+    cancel: () => button(gettext("Cancel order"), cancel, { class: "danger" }),
     edit: () => button(gettext("Edit"), () => openEditForm(jobId, load)),
     again: () => button(gettext("Order again"), () => openOrderForm({ clientId, onPlaced: load, like: job })),
     ready: () => button(gettext("Ready for pickup"), ready, { class: "primary", icon: "check" }),
@@ -250,12 +250,12 @@ function factsOf(job) {
     [gettext("Payment"), isRide && (job.paysCash ? gettext("In the car") : gettext("On account"))],
     [words.promise, !hasEnded && shortTime(job.promiseTime)],
     [gettext("Ready at"), shortTime(job.readyTime)],
-    [gettext("Expected to be ready at about"), isEstimated && shortTime(job.estimatedReadyTime)],
+    [gettext("Estimated ready time"), isEstimated && shortTime(job.estimatedReadyTime)],
     [gettext("Cash to collect"), collectMinorUnits && money(collectMinorUnits, market.currency)],
-    [gettext("Code for the pickup"), job.stops[0].code],
+    [gettext("Pickup code"), job.stops[0].code],
     [words.code, code],
     [words.notes, instructions],
-    [gettext("Reason"), words.reword(job.endReason)],
+    [gettext("Reason"), job.state === "JOB_STATE_EXPIRED" ? words.expired : job.endReason],
   ]);
 }
 
@@ -308,9 +308,9 @@ async function confirmCancel({ jobId, number }) {
     await ask("JobService/CancelJob", { requestId: id, clientId, jobId });
     await load();
     for (const open of document.querySelectorAll("dialog")) open.close();
-    toast(gettext("Job #{number} is cancelled.", { number }));
+    toast(gettext("Job #{number} cancelled.", { number }));
   });
-  const confirm = button(gettext("Cancel the order"), cancel, { class: "danger" });
+  const confirm = button(gettext("Cancel order"), cancel, { class: "danger" });
   await showFee();
   const dialog = openDialog(
     gettext("Cancel job #{number}?", { number }),

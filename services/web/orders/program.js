@@ -17,15 +17,15 @@ export function programSection(clientId) {
   const section = keySection({
     personId: clientId,
     role: "client",
-    title: gettext("Your own program"),
+    title: gettext("API keys and webhooks"),
     text: gettext(
-      "With a key, your web shop or till places and reads orders in your name. It works until you revoke it.",
+      "An API key lets your online shop or till place and view orders for you. It works until you revoke it.",
     ),
     action: gettext("Create a key"),
     explain: (key) => [
       copyField(gettext("Key"), key),
       field(
-        gettext("Try it: this command lists your orders"),
+        gettext("Try this command to list your orders"),
         el("textarea", { class: "command", readonly: true, rows: 8 }, example(key)),
       ),
     ],

@@ -64,11 +64,11 @@ export class Repeat {
       ...this.boxes.map((box) => el("label", { class: "check" }, box, dayName(box.value))),
     );
     const rule = this.weekly
-      ? [days, field(gettext("Last day"), this.until, gettext("Empty: until you end it"))]
+      ? [days, field(gettext("Last day"), this.until, gettext("Leave blank to repeat indefinitely"))]
       : [el("p", {}, series.recurrence.rule)];
     const hint = series
-      ? gettext("Jobs that are already placed stay as they are. Edit them like any other job.")
-      : gettext("It begins on the day above. Each job is placed a day ahead, at the price of that moment.");
+      ? gettext("Jobs that were already placed won’t change. You can edit them individually.")
+      : gettext("Starts on the day selected above. Each job is placed and priced one day in advance.");
     this.element = el(
       "details",
       { open: Boolean(series), onchange: changed },
@@ -92,7 +92,7 @@ export class Repeat {
     const before = this.series?.recurrence;
     if (!this.weekly) return before;
     const days = this.boxes.filter(({ checked }) => checked).map(({ value }) => value);
-    if (!days.length) throw new Error(gettext("Choose at least one weekday."));
+    if (!days.length) throw new Error(gettext("Choose at least one day."));
     const until = this.until.value && `;UNTIL=${this.until.value.replaceAll("-", "")}`;
     // Skip cancelled dates, or editing the series would place those jobs again.
     const skippedDates = [...new Set([...(before?.skippedDates ?? []), ...cancelledDates(this.series ?? {})])];

@@ -43,7 +43,7 @@ async function cancelAsOperator(jobId, preview) {
   const { results } = await ask("OperationsService/Intervene", {
     requestId: requestId(),
     operatorId: viewerId(),
-    reason: gettext("The client asked for it"),
+    reason: gettext("Requested by the client"),
     kind: "INTERVENTION_KIND_CANCEL_JOB",
     fault: "FAULT_CLIENT",
     jobIds: [jobId],
@@ -57,7 +57,7 @@ async function describePlaced({ jobId }) {
   const response = await ask("JobService/GetJob", { jobId, withCancellationFee: true });
   const { job } = response;
   const time = shortTime(duePickupOf(job));
-  const placed = gettext("Job #{number} for {time} is already placed.", { number: job.number, time });
+  const placed = gettext("Job #{number} is already booked for {time}.", { number: job.number, time });
   if (job.clientId === viewerId()) return el("p", {}, placed, " ", feeSentence(response));
   const { error, effects = [] } = await cancelAsOperator(jobId, true);
   return el("p", {}, placed, " ", error ?? gettext("If you cancel: {effects}", { effects: effects.join(" ") }));
@@ -96,7 +96,7 @@ function restore(series, date) {
 async function end(series) {
   const placed = placedOf(series);
   const answers = placed.length
-    ? { keep: gettext("End, and keep placed jobs"), cancel: gettext("End, and cancel placed jobs") }
+    ? { keep: gettext("End and keep booked jobs"), cancel: gettext("End and cancel booked jobs") }
     : { keep: gettext("End it") };
   const answer = await choose(gettext("End this recurring order?"), placed, answers);
   if (answer) await call("JobService/EndSeries", series);
@@ -115,7 +115,7 @@ function dateRows(series, act) {
     ]),
     ...cancelledDates(series).map((date) => [date, [badge(gettext("skipped"))]]),
     ...(series.nextTimes ?? []).map((time) => [dateOf(series, time), [null, skip]]),
-    ...placedOf(series).map(({ date }) => [date, [badge(gettext("job placed"), "info"), skip]]),
+    ...placedOf(series).map(({ date }) => [date, [badge(gettext("job booked"), "info"), skip]]),
   ]);
   const row = (date) => {
     const [label, work] = dates[date];
@@ -147,7 +147,11 @@ function card(series, act, reload, pinParts) {
   /** @param {api.MissedPickup} pickup */
   const warning = ({ pickupTime, reason }) =>
     epoch(pickupTime) > market.time - MISSED_SHOWN_S &&
-    el("p", { class: "notice warn" }, gettext("No job for {time}: {reason}", { time: shortTime(pickupTime), reason }));
+    el(
+      "p",
+      { class: "notice warn" },
+      gettext("Couldn’t book the job for {time}: {reason}", { time: shortTime(pickupTime), reason }),
+    );
   const other = el("input", { type: "date", required: true, "aria-label": gettext("Another day") });
   const actions = el(
     "div",

@@ -3,12 +3,14 @@ import { ask } from "/assets/shared/calls.js";
 import { attempting, button, copyField, el, errorLine, field, toast } from "/assets/shared/elements.js";
 import { gettext } from "/assets/shared/language.js";
 
-function reasonOf(failure) {
-  if (failure.startsWith("signed out"))
-    return gettext("The person who saved this webhook was signed out. Check its URL. It gets a new signing secret.");
+function reasonOf(failure, signedOut = false) {
+  if (signedOut)
+    return gettext(
+      "The person who saved this webhook was signed out. Check the URL. Saving it will create a new signing secret.",
+    );
   return failure.startsWith("HTTP ")
-    ? gettext("Your program responded with {status}.", { status: failure })
-    : gettext("Your program did not respond. It needs a public address, and for HTTPS a valid certificate.");
+    ? gettext("Your server responded with {status}.", { status: failure })
+    : gettext("Your server didn’t respond. Check that it has a public address and, for HTTPS, a valid certificate.");
 }
 
 /** Return the form and a function that loads the current webhook into it. */
@@ -29,12 +31,12 @@ export function webhookForm(clientId) {
 
   async function load() {
     webhook = (await call("ListWebhooks")).webhooks?.[0];
-    const { url = "", failure, paused } = webhook ?? {};
+    const { url = "", failure, paused, signedOut } = webhook ?? {};
     const next = paused
-      ? gettext("Messages wait until you save the webhook again.")
-      : gettext("The server tries again.");
+      ? gettext("Messages are on hold until you save the webhook again.")
+      : gettext("We’ll retry automatically.");
     input.value ||= url;
-    state.textContent = failure ? `${reasonOf(failure)} ${next}` : gettext("The webhook is on.");
+    state.textContent = failure ? `${reasonOf(failure, signedOut)} ${next}` : gettext("The webhook is active.");
     state.className = failure ? "notice warn" : "quiet";
     for (const element of [state, test, remove]) element.hidden = !webhook;
     skip.hidden = !webhook?.failedMessageId;
@@ -43,7 +45,7 @@ export function webhookForm(clientId) {
   /** @param {Partial<api.SetWebhookRequest>} [fields] */
   async function save(fields) {
     const saved = await call("SetWebhook", { url: input.value, ...fields });
-    const hint = gettext("Your program checks the signature of each message with it.");
+    const hint = gettext("Use this secret to verify each message’s signature.");
     secret.replaceChildren(copyField(gettext("Signing secret"), saved.secret, hint));
     secret.hidden = false;
     await load();
@@ -53,10 +55,10 @@ export function webhookForm(clientId) {
   const test = action(gettext("Send a test"), async () => {
     const { failure } = await call("TestWebhook");
     if (failure) throw new Error(reasonOf(failure));
-    toast(gettext("Your program accepted the test."));
+    toast(gettext("Your server accepted the test message."));
   });
   const skip = action(gettext("Skip the failed message"), () => save({ skipMessageId: webhook.failedMessageId }));
-  const remove = action(gettext("Remove the webhook"), async () => {
+  const remove = action(gettext("Remove webhook"), async () => {
     await call("DeleteWebhook");
     input.value = "";
     input.focus();
@@ -66,11 +68,15 @@ export function webhookForm(clientId) {
   const form = el(
     "form",
     { class: "stack", onsubmit: attempting(error, () => save()) },
-    field(gettext("Webhook URL"), input, gettext("It gets each new order and its changes, with the tracking link.")),
+    field(
+      gettext("Webhook URL"),
+      input,
+      gettext("We send new orders and updates to this URL, including the tracking link."),
+    ),
     state,
     secret,
     error,
-    el("div", { class: "buttons" }, el("button", {}, gettext("Save the webhook")), test, skip, remove),
+    el("div", { class: "buttons" }, el("button", {}, gettext("Save webhook")), test, skip, remove),
   );
   return { form, load: attempting(error, load) };
 }

@@ -13,20 +13,20 @@ const DELIVERY_WORDS = {
   notesExample: gettext("Floor, door code, …"),
   promise: gettext("Promised by"),
   name: (number) => gettext("Job #{number}", { number }),
-  isPlaced: (number) => gettext("Job #{number} is placed", { number }),
-  code: gettext("Code for the recipient"),
-  link: gettext("For the recipient. It needs no sign-in and shows no price."),
+  isPlaced: (number) => gettext("Order #{number} placed", { number }),
+  code: gettext("Recipient’s code"),
+  link: gettext("Share this with the recipient. They don’t need to sign in and won’t see the price."),
   SHORTAGE_NOBODY_ONLINE: gettext("No suitable courier is online"),
-  SHORTAGE_NOBODY_FREE: gettext("No courier is free nearby"),
-  arrival: (time) => gettext("arrives about {time}", { time }),
-  needsAnswer: gettext("The courier has to agree."),
-  releases: gettext("The job leaves its courier."),
-  JOB_CHANGE_STATE_ASKED: gettext("The change waits for the courier’s answer."),
-  JOB_CHANGE_STATE_DECLINED: gettext("The courier has declined the change."),
-  JOB_CHANGE_STATE_TIMED_OUT: gettext("The courier has not answered, so the order is unchanged."),
-  JOB_CHANGE_STATE_WITHDRAWN: gettext("The change was no longer possible."),
+  SHORTAGE_NOBODY_FREE: gettext("No couriers are available nearby"),
+  arrival: (time) => gettext("arrives around {time}", { time }),
+  needsAnswer: gettext("The courier needs to accept this change."),
+  releases: gettext("The courier will be unassigned from this job."),
+  JOB_CHANGE_STATE_ASKED: gettext("Waiting for the courier to accept the change."),
+  JOB_CHANGE_STATE_DECLINED: gettext("The courier declined the change."),
+  JOB_CHANGE_STATE_TIMED_OUT: gettext("The courier didn’t respond, so the order wasn’t changed."),
+  JOB_CHANGE_STATE_WITHDRAWN: gettext("The change could no longer be made."),
   // Adapts the wording of a server message that is only available in English.
-  reword: (sentence) => sentence,
+  expired: gettext("No courier was found in time."),
 };
 
 /** @type {typeof DELIVERY_WORDS} */
@@ -37,21 +37,21 @@ const RIDE_WORDS = {
   courier: gettext("Driver"),
   contact: gettext("Passenger"),
   notes: gettext("Notes for the driver"),
-  notesExample: gettext("Which door, luggage, …"),
-  promise: gettext("At the destination by"),
+  notesExample: gettext("Entrance, luggage, …"),
+  promise: gettext("Arrival by"),
   name: (number) => gettext("Ride #{number}", { number }),
-  isPlaced: (number) => gettext("Ride #{number} is ordered", { number }),
-  code: gettext("Code at the destination"),
-  link: gettext("For the passenger. It needs no sign-in."),
+  isPlaced: (number) => gettext("Ride #{number} booked", { number }),
+  code: gettext("Drop-off code"),
+  link: gettext("Share this with the passenger. They don’t need to sign in."),
   SHORTAGE_NOBODY_ONLINE: gettext("No suitable driver is online"),
-  SHORTAGE_NOBODY_FREE: gettext("No driver is free nearby"),
-  arrival: (time) => gettext("at the destination about {time}", { time }),
-  needsAnswer: gettext("The driver has to agree."),
-  releases: gettext("The ride leaves its driver."),
-  JOB_CHANGE_STATE_ASKED: gettext("The change waits for the driver’s answer."),
-  JOB_CHANGE_STATE_DECLINED: gettext("The driver has declined the change."),
-  JOB_CHANGE_STATE_TIMED_OUT: gettext("The driver has not answered, so the ride is unchanged."),
-  reword: (sentence) => sentence?.replaceAll("courier", "driver").replaceAll("Courier", "Driver"),
+  SHORTAGE_NOBODY_FREE: gettext("No drivers are available nearby"),
+  arrival: (time) => gettext("drop-off around {time}", { time }),
+  needsAnswer: gettext("The driver needs to accept this change."),
+  releases: gettext("The driver will be unassigned from this ride."),
+  JOB_CHANGE_STATE_ASKED: gettext("Waiting for the driver to accept the change."),
+  JOB_CHANGE_STATE_DECLINED: gettext("The driver declined the change."),
+  JOB_CHANGE_STATE_TIMED_OUT: gettext("The driver didn’t respond, so the ride wasn’t changed."),
+  expired: gettext("No driver was found in time."),
 };
 
 /** Return the wording for a job kind. */
@@ -73,5 +73,5 @@ export const feeSentence = ({ job, cancellationFeeMinorUnits: fee, cannotCancel 
   if (cannotCancel) return gettext("This job can no longer be cancelled.");
   return fee
     ? gettext("Cancelling now costs {amount}.", { amount: money(fee, currencyOf(job.fare.total)) })
-    : gettext("Cancelling now is free.");
+    : gettext("You can cancel now for free.");
 };

@@ -16,7 +16,7 @@ import { gettext, ngettext } from "/assets/shared/language.js";
 export const AMOUNTS = [
   {
     name: "persons",
-    label: gettext("Persons"),
+    label: gettext("People"),
     unit: 1,
     max: 100,
     kind: "JOB_KIND_RIDE",

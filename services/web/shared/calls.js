@@ -1,7 +1,7 @@
 // The client for the public API: unary requests, and streams that reconnect after a server restart.
 
 import { $ } from "/assets/shared/elements.js";
-import { useTimeZone } from "/assets/shared/formats.js";
+import { capital, useTimeZone } from "/assets/shared/formats.js";
 import { gettext, language } from "/assets/shared/language.js";
 import { market, money } from "/assets/shared/money.js";
 import { idsWithoutNumber, learn, learnNumbers, replaceIds } from "/assets/shared/names.js";
@@ -34,9 +34,7 @@ export const hasDemoEnded = () => "ended" in document.body.dataset;
 /** Return the error to report when a request gets no response. */
 export const unreachableError = () =>
   new Error(
-    hasDemoEnded()
-      ? gettext("The demonstration has ended.")
-      : gettext("The server cannot be reached. Check your connection."),
+    hasDemoEnded() ? gettext("The demo has ended.") : gettext("Can’t reach the server. Check your connection."),
   );
 
 function post(method, type, body, signal) {
@@ -145,20 +143,18 @@ export async function loadZones() {
   return JSON.parse(geojson || "{}");
 }
 
-// Matches a field path followed by a validation error, such as "adjustment.minor_units: must be at most 500".
-const VIOLATION =
-  /(^(?:the request has invalid fields: )?|; )(?:[\w[\]]+\.)*([a-z_]+)(?:\[\d+\])?: ((?:must|is|has|takes|can|fits)[^;]*)/g;
+/** Return one of an RPC error's google.rpc details, such as "BadRequest", or an empty object. */
+export const detailOf = (problem, type) =>
+  problem.details?.find((detail) => detail.type === `google.rpc.${type}`)?.debug ?? {};
 
-/** Make a server error readable by replacing field paths with labels and formatting minor units as money. */
-export function inPlainWords(error) {
-  return error.replace(VIOLATION, (_all, before, name, problem) => {
-    const isAmount = name.endsWith("minor_units");
-    const words = isAmount ? gettext("Amount") : name[0].toUpperCase() + name.slice(1).replaceAll("_", " ");
-    const limits = isAmount
-      ? problem.replace(/(?<= )-?\d+(?= and | to |$)/g, (limit) => money(limit, market.currency))
-      : problem;
-    return `${before === "; " ? before : ""}${words}: ${limits}`;
-  });
+/** Describe a field violation, with a label instead of the field's path, and money instead of minor units. */
+export function describeViolation({ field = "", description }) {
+  if (field.endsWith("minor_units")) {
+    const limits = description.replace(/(?<= )-?\d+(?= |$)/g, (limit) => money(limit, market.currency));
+    return `${gettext("Amount")}: ${limits}`;
+  }
+  const name = /(\w*)(\[\d+\])?$/.exec(field)[1];
+  return name ? `${capital(name.replaceAll("_", " "))}: ${description}` : description;
 }
 
 /**
@@ -174,10 +170,11 @@ export async function readResponse(response) {
     body = { message: text };
   }
   if (response.status === 401) checkViewer();
-  await withNames({ body });
   // Policy errors keep their field paths, because the policy's author needs them.
-  if (body.message && !response.url.includes("Policy")) body.message = inPlainWords(body.message);
-  for (const result of body.results ?? []) result.error &&= inPlainWords(result.error);
+  const { fieldViolations } = detailOf(body, "BadRequest");
+  if (fieldViolations && !response.url.includes("Policy"))
+    body.message = fieldViolations.map(describeViolation).join("; ");
+  await withNames({ body });
   // A proxy or a captive portal may return its own HTML page with status 200.
   if (!response.ok || response.headers.get("Content-Type")?.startsWith("text/html"))
     throw Object.assign(new Error(body.message || `HTTP ${response.status}`), {

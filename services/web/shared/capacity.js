@@ -48,7 +48,7 @@ function showDialog(personId, vehicleType, usual, own = []) {
     { onsubmit },
     field(gettext("Vehicle"), vehicle),
     el("div", { class: "fields" }, ...AMOUNTS.map(({ label }, index) => field(label, inputs[index]))),
-    el("p", { class: "quiet" }, gettext("It applies from the next shift on. An empty field means the usual amount.")),
+    el("p", { class: "quiet" }, gettext("Changes apply from the next shift. Leave a field blank to use the default.")),
     problem,
     el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Save"))),
   );

@@ -48,7 +48,7 @@ async function loadPlotly() {
       continue;
     }
     chart.style.height = "auto";
-    chart.textContent = gettext("For charts, run on the server, in the clone of gig-dispatch: {command}", {
+    chart.textContent = gettext("To turn on charts, run this in the gig-dispatch folder on the server: {command}", {
       command: "pip install '.[charts]'",
     });
   }

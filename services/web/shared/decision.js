@@ -5,7 +5,7 @@ import { attempting, el, errorLine, factList, field, openDialog, table } from "/
 import { capital, epoch, moment, number, seconds, span, when, words } from "/assets/shared/formats.js";
 import { gettext, translatedName } from "/assets/shared/language.js";
 import { currencyOf, market, money, moneyOf } from "/assets/shared/money.js";
-import { jobNumber, nameInId, nameOf } from "/assets/shared/names.js";
+import { jobNumber, nameInId, nameOf, PERSON_ID } from "/assets/shared/names.js";
 
 const name = (text, prefix) => words((text ?? "").replace(prefix, "").toLowerCase());
 
@@ -21,15 +21,18 @@ const QUOTATION = /(?<=: )[“„«]\s?(.*?)\s?[”“»](?=\.|$)/s;
 export const withQuotations = (sentence = "") =>
   sentence.split(QUOTATION).map((part, place) => (place % 2 ? el("q", {}, part) : part));
 
-/**
- * Return the name of a decision's rule. Any exclusion reason after the colon is dropped, since the sentence gives it.
- * @param {api.Decision} decision
- */
-function ruleOf({ rule = "–" }) {
-  return /^review \S+$/.test(rule)
-    ? gettext("Review")
-    : translatedName(rule.replace(/^(ratings\.exclusions):.*/s, "$1"));
-}
+// Labels for the rules that add something to a decision's sentence. Other rules are not shown.
+const RULES = {
+  tariff: gettext("the tariff"),
+  "least total cost of the round": gettext("best overall match"),
+  "least cost for a scheduled job": gettext("best match for a scheduled job"),
+  "the operator's own algorithm": gettext("the operator’s own algorithm"),
+  "pass-through of surge": gettext("the courier’s share of surge"),
+  "a reservation": gettext("a reservation"),
+  "a late report": gettext("a late report"),
+  cancellations: gettext("the cancellation rules"),
+  plausibility: gettext("the GPS check"),
+};
 
 /** @param {api.DecisionInput} input */
 function valued(input) {
@@ -43,26 +46,25 @@ const inSeconds = (cost) => `${number(Number(cost ?? 0) / 1000)} s`;
 
 /** Return the label for an input or a cost term. Terms use the same labels as the notice to couriers. */
 function labelOf(path, labels = []) {
-  if (path === "couriers_eligible") return gettext("couriers compared");
   const label = labels.find((term) => path === term.name || path === `cost.${term.name}`)?.label;
   if (!label) return words(path);
-  return path.startsWith("cost.") ? `${words("cost")} – ${label}` : label;
+  return path.startsWith("cost.") ? `${gettext("match score")} – ${label}` : label;
 }
 
 function inputs(rows, labels) {
   return rows?.length
     ? table(
-        gettext("Inputs"),
-        [gettext("input"), [gettext("value"), "number"]],
+        gettext("Data used"),
+        [gettext("detail"), [gettext("value"), "number"]],
         rows.map((row) => [labelOf(row.name, labels), [valued(row), "number"]]),
       )
     : null;
 }
 
-// The server replaces IDs that the viewer may not see with English placeholders, such as "another courier".
+// The server replaces the IDs that the viewer may not see with placeholders, which are not valid IDs.
 /** @param {api.Alternative} alternative */
-const courierOf = ({ courierId }) =>
-  nameOf(courierId ?? "another courier").replace(/^another courier/, gettext("another courier"));
+const courierOf = ({ courierId = "" }, place) =>
+  PERSON_ID.test(courierId) ? nameOf(courierId) : `${gettext("another courier")} (${place + 1})`;
 const chosenFor = (id) =>
   jobNumber(id) ? gettext("chosen for {job}", { job: jobNumber(id) }) : gettext("chosen for another job");
 
@@ -71,15 +73,15 @@ function reason(offer, labels) {
   const why = offer?.reason;
   if (!why) return [];
   const terms = table(
-    gettext("Cost of this pair, in seconds of pickup time"),
-    [gettext("term"), [gettext("cost"), "number"]],
+    gettext("Match score, in seconds of pickup time (lower is better)"),
+    [gettext("factor"), [gettext("match score"), "number"]],
     [
       ...(why.terms ?? []).map((term) => [labelOf(term.name, labels), [inSeconds(term.cost), "number"]]),
       [gettext("total"), [inSeconds(why.cost), "number"]],
     ],
   );
-  const others = (why.alternatives ?? []).map((other) => [
-    courierOf(other),
+  const others = (why.alternatives ?? []).map((other, place) => [
+    courierOf(other, place),
     [inSeconds(other.cost), "number"],
     [other.pickupDuration ? span(seconds(other.pickupDuration)) : "", "number"],
     other.chosenForJobId ? chosenFor(other.chosenForJobId) : "",
@@ -90,17 +92,13 @@ function reason(offer, labels) {
   return [
     others.length
       ? table(
-          gettext("The best other matches, lowest cost first"),
-          [gettext("courier"), [gettext("cost"), "number"], [gettext("to the pickup"), "number"], ""],
+          gettext("Other couriers considered, best match first"),
+          [gettext("courier"), [gettext("match score"), "number"], [gettext("time to pickup"), "number"], ""],
           others,
         )
       : null,
     filters.length
-      ? table(
-          gettext("Couriers who were left out"),
-          [gettext("eligibility filter"), [gettext("couriers"), "number"]],
-          filters,
-        )
+      ? table(gettext("Couriers who weren’t eligible"), [gettext("reason"), [gettext("couriers"), "number"]], filters)
       : null,
     why.terms ? terms : null,
   ];
@@ -120,7 +118,7 @@ function priced(label, price) {
   ]);
   return table(
     label,
-    [gettext("line"), gettext("arithmetic"), [gettext("amount"), "number"]],
+    [gettext("item"), gettext("calculation"), [gettext("amount"), "number"]],
     [...rows, [gettext("total"), "", [moneyOf(price.total), "number"]]],
   );
 }
@@ -130,8 +128,8 @@ export function contested(review) {
   if (!review) return null;
   const answer = review.answer
     ? [`${name(review.outcome, "REVIEW_OUTCOME_")}: `, el("q", {}, review.answer)]
-    : [gettext("waits for a human’s answer")];
-  return el("p", {}, el("strong", {}, gettext("Contest:")), " ", ...answer);
+    : [gettext("waiting for a reviewer")];
+  return el("p", {}, el("strong", {}, gettext("Appeal:")), " ", ...answer);
 }
 
 /**
@@ -151,15 +149,15 @@ export function contestForm({ decisionId, review, contestByTime }, personId, don
       statement: statement.value,
     });
     form.remove();
-    result.textContent = gettext("A human will answer by {time}.", { time: when(answerByTime) });
+    result.textContent = gettext("A reviewer will reply by {time}.", { time: when(answerByTime) });
     await done();
   });
   const form = el(
     "form",
     { id: "contest", onsubmit },
-    field(gettext("What is wrong with it? A human will answer in writing."), statement),
+    field(gettext("Why do you disagree? A person will review your appeal and reply in writing."), statement),
     problem,
-    el("button", {}, gettext("Contest this decision")),
+    el("button", {}, gettext("Appeal this decision")),
   );
   return el("div", {}, form, result);
 }
@@ -172,7 +170,7 @@ export function explained(decision) {
   const offered = decision.offer ?? {};
   const facts = [
     [gettext("decided by"), decision.decidedBy?.split(", ").map(nameInId).join(", ") || deciderOf(decision)],
-    [gettext("rule"), ruleOf(decision)],
+    [gettext("rule"), RULES[decision.rule]],
   ];
   if (decision.policyVersion)
     facts.push([gettext("policy"), gettext("version {number}", { number: decision.policyVersion })]);

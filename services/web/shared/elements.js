@@ -137,7 +137,7 @@ export const PHONE = {
   type: "tel",
   maxlength: 32,
   pattern: "[+\\(0-9][0-9 \\(\\).\\/\\-]{2,31}",
-  title: gettext("Write digits, such as +376 123 456."),
+  title: gettext("Enter a phone number, such as +376 123 456."),
   autocomplete: "off",
 };
 

@@ -1,16 +1,65 @@
 // Human-readable numbers, durations and times, in the page's language and the market's time zone.
-import { gettext, language, locale, translatedName } from "/assets/shared/language.js";
+import { gettext, locale, translatedName } from "/assets/shared/language.js";
 import { market, money } from "/assets/shared/money.js";
 
 // Labels for the short names that metrics and JSON use for online-time phases and courier states.
 const PHASES = { P1: "waiting for jobs", P2: "en route to pickup", P2w: "waiting at pickup", P3: "on job" };
 const COURIER_STATES = { free: PHASES.P1, to_pickup: PHASES.P2, at_pickup: PHASES.P2w, with_job: PHASES.P3 };
 const WORDS = { ...PHASES, ...COURIER_STATES, minor_units: "amount" };
+// Labels for the API values whose own names would not make sense to a reader.
+const LABELS = {
+  // Price lines
+  base: gettext("base rate"),
+  top_up: gettext("guarantee top-up"),
+  piece: gettext("review fee"),
+  meter: gettext("taximeter"),
+  agreed: gettext("agreed price"),
+  called_off: gettext("cancelled after pickup"),
+  netting: gettext("offset"),
+  // Eligibility filters
+  reach: gettext("too far away"),
+  nearest: gettext("not among the nearest"),
+  promise: gettext("would be late"),
+  truncated: gettext("not checked in time"),
+  pickup_limit: gettext("nearer ride likely"),
+  position: gettext("no recent location"),
+  // Decisions, who made them, and their inputs
+  standing: gettext("account status"),
+  exclusion: gettext("excluded rating"),
+  contest: gettext("appeal"),
+  flag: gettext("flagged report"),
+  solver: gettext("the matching algorithm"),
+  human: gettext("a person"),
+  cost: gettext("match score"),
+  cost_of_the_chosen: gettext("score of the chosen match"),
+  couriers_eligible: gettext("couriers compared"),
+  leniency_of_rater: gettext("rater’s usual generosity"),
+  counted_stars: gettext("stars counted"),
+  margin_for_chance: gettext("allowance for chance"),
+  opinions: gettext("reviewers"),
+  most: gettext("maximum"),
+  // Measures
+  Standing: gettext("Account status"),
+  "Displaced risk": gettext("Time lost without pay"),
+  "Long days": gettext("Long shifts"),
+  "Hourly earnings, engaged": gettext("Hourly earnings, active"),
+  "Amortised fairness": gettext("Earnings relative to time online"),
+  "Share below floor": gettext("Couriers below the pay floor"),
+  "Floor top-up": gettext("Pay top-ups"),
+  "Fare-pay coupling": gettext("Pay explained by time and distance"),
+  "Area disparity": gettext("Highest vs lowest area"),
+  "Rating asymmetry": gettext("Impact of ratings"),
+  "Ratings given": gettext("Ratings"),
+  "Rating pressure": gettext("Couriers near a rating threshold"),
+  "Threshold fragility": gettext("One-star ratings needed for a review"),
+};
+
+/** Return the label for an API value, such as "top_up", "trip_distance.before" or a measure's name. */
 export const words = (name) =>
-  (WORDS[name] ?? String(name).replaceAll("_", " "))
+  (WORDS[name] ?? String(name))
     .split(".")
-    .map(translatedName)
-    .join(language === "en" ? "." : " – ");
+    .map((part) => LABELS[part] ?? translatedName(part.replaceAll("_", " ")))
+    .join(" – ");
 
 // --- numbers
 
@@ -85,7 +134,7 @@ export function useTimeZone(timeZone) {
       timeZone,
       minute: format(MINUTE),
       second: format(SECOND),
-      clock: format({ ...SECOND, ...ZONE }),
+      clock: format({ ...MINUTE, ...ZONE }),
       today: format({ ...MINUTE, ...ZONE }),
       day: format({ month: "short", day: "numeric", ...MINUTE }),
       month: format({ month: "short", day: "numeric" }),
@@ -185,12 +234,12 @@ const JOB_STATES = {
   QUOTED: [gettext("quoted"), ""],
 };
 const KEEPERS = {
-  GOODS_KEEPER_COURIER: [gettext("waits for the next shift"), "warn"],
+  GOODS_KEEPER_COURIER: [gettext("held until next shift"), "warn"],
   GOODS_KEEPER_DEPOT: [gettext("at the depot"), "warn"],
 };
 const OUTCOMES = {
   JOB_OUTCOME_RETURNED: [gettext("goods returned"), "warn"],
-  JOB_OUTCOME_TAKEN_BACK: [gettext("delivery taken back"), "warn"],
+  JOB_OUTCOME_TAKEN_BACK: [gettext("delivery reversed"), "warn"],
 };
 
 /**

@@ -9,10 +9,10 @@ import { askToSignIn, RECEIPTS, signOut, startSession } from "/assets/shared/ses
 // The pages in the menu, with the roles that use them.
 const PAGES = [
   ["/", gettext("Desk"), ["operator", "reviewer", "researcher"]],
-  ["/courier", gettext("Jobs on the phone"), ["courier"]],
+  ["/courier", gettext("Courier app"), ["courier"]],
   ["/orders", gettext("Orders"), ["client"]],
   ["/me", gettext("My work and data"), ["courier", "client"]],
-  ["/measures", gettext("Policy and measures"), ["representative", "operator", "researcher"]],
+  ["/measures", gettext("Policy and metrics"), ["representative", "operator", "researcher"]],
 ];
 
 /** Return a page's URL for a market, which defaults to the current one. */
@@ -55,18 +55,18 @@ function awaitEndOfDemo() {
   socket.onmessage = () => {
     socket.onclose = null;
     document.body.dataset.ended = "";
-    $("simulated").textContent = gettext("Demonstration ended");
+    $("simulated").textContent = gettext("Demo ended");
     const text = gettext(
-      "This page keeps what it showed last. To play the evening again, run “make run” and open its new links.",
+      "This page is no longer updating. To restart the demo, run “make run” and open the new links.",
     );
-    openDialog(gettext("Demonstration ended"), el("p", {}, text), "narrow");
+    openDialog(gettext("Demo ended"), el("p", {}, text), "narrow");
   };
 }
 
 /** Add the connection status and the menu to `header.bar`. Pages without sign-in call this instead of `startPage`. */
 export function addMenu() {
   const themes = [
-    ["", gettext("as the device")],
+    ["", gettext("automatic")],
     ["light", gettext("light")],
     ["dark", gettext("dark")],
   ];
@@ -135,15 +135,13 @@ async function offerMarkets(viewer) {
   for (const id of ids ?? []) markets.add(id);
   if (!ids && viewer.role) {
     showNoAccess(
-      gettext(
-        "You are signed in, but your account is valid in no market of this server. Ask an operator to add your market to it.",
-      ),
+      gettext("You’re signed in, but you don’t have access to any market on this server. Ask an operator for access."),
     );
     return false;
   }
   if (ids?.length && named && !ids.includes(named)) {
     showNoAccess(
-      gettext("There is no market '{name}'. Choose one:", { name: named }),
+      gettext("There’s no market called “{name}”. Choose one of these:", { name: named }),
       ...ids.map((id) => el("a", { class: "button", href: pageAddress(location.pathname, id) }, id)),
     );
     return false;
@@ -173,7 +171,7 @@ async function receiptsButton() {
   if (!responses.length) return null;
   const receipts = await Promise.all(responses.map((response) => response.json()));
   const save = () => saveFile("receipts.json", "application/json", [JSON.stringify(receipts, null, 1)]);
-  return button(gettext("Save the receipts of your pay"), save, { icon: "download" });
+  return button(gettext("Save your pay receipts"), save, { icon: "download" });
 }
 
 /**
@@ -196,10 +194,10 @@ export async function startPage(roles, isOpen = () => false) {
     return { ...viewer, role };
   }
   if (hasMarket && viewer.role)
-    showNoAccess(gettext("This page is not for your role."), ...linksFor(viewer, { class: "button primary" }));
+    showNoAccess(gettext("You don’t have access to this page."), ...linksFor(viewer, { class: "button primary" }));
   else if (hasMarket)
     showNoAccess(
-      gettext("Open the link of your invitation, or sign in."),
+      gettext("Open your invitation link or sign in."),
       button(gettext("Sign in"), () => askToSignIn(), { class: "primary" }),
       await receiptsButton().catch(() => null), // the browser may block storage access
     );

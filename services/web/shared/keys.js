@@ -18,7 +18,7 @@ export function keySection({ personId, role, title, text, action, explain }) {
   };
   const create = attempting(error, async () => {
     const { key } = await ask("AccessService/CreateKey", { requestId: requestId(), personId, ...purpose });
-    const warning = el("p", { class: "notice warn" }, gettext("You see this only once. Keep it secret."));
+    const warning = el("p", { class: "notice warn" }, gettext("This is only shown once. Keep it secret."));
     openDialog(title, el("div", { class: "stack" }, warning, ...explain(key)));
     await load();
   });
@@ -53,7 +53,7 @@ function keyItem({ personId, deviceId, signInTime, seenTime }, onRevoked) {
     const dialog = openDialog(
       gettext("Revoke this access?"),
       [
-        el("p", {}, gettext("The program or app that uses it stops working at once.")),
+        el("p", {}, gettext("Any app using this key will stop working immediately.")),
         error,
         el("div", { class: "buttons end" }, button(gettext("Revoke"), revoke, { class: "danger" })),
       ],

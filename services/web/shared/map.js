@@ -75,7 +75,7 @@ export class StreetMap {
       return new StreetMap(gl, base);
     } catch (problem) {
       console.warn(problem.message);
-      container.replaceChildren(el("p", { class: "empty" }, gettext("This browser cannot draw the map.")));
+      container.replaceChildren(el("p", { class: "empty" }, gettext("This browser can’t display the map.")));
       return null;
     }
   }

@@ -9,6 +9,7 @@ const WORD = /( ?)('?)(\w(?:[\w.:@-]*\w)?)\2/g;
 // Job, offer and review IDs are prefixed with the market ID. The desk derives a person's ID from their name.
 const RECORD_ID = /^(.+)-[a-z2-7]{16}$/;
 const MADE_FROM_NAME = /^([a-z\d-]+)-[\da-f]{6}$/;
+export const PERSON_ID = /^[\w.:@-]+$/;
 const LOOKED_UP_AT_ONCE = 500;
 
 export const markets = new Set();

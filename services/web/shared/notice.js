@@ -24,13 +24,13 @@ function showChange({ effectiveTime }, { newSentences, endingSentences, differen
   const all = table(gettext("What changes"), [gettext("parameter"), gettext("in force"), gettext("new")], rows);
   $("change").replaceChildren(
     el("h2", { id: "change-title" }, gettext("The rules change on {time}", { time: exactTime(epoch(effectiveTime)) })),
-    ...part(gettext("From then on"), newSentences),
-    ...part(gettext("Only until then"), endingSentences),
+    ...part(gettext("New rules"), newSentences),
+    ...part(gettext("Rules that will end"), endingSentences),
     rows.length
       ? el(
           "details",
           { open: !newSentences && !endingSentences },
-          el("summary", {}, gettext("All parameters that change")),
+          el("summary", {}, gettext("All changed settings")),
           all,
         )
       : el("p", {}, gettext("Nothing changes.")),
@@ -41,16 +41,16 @@ function showChange({ effectiveTime }, { newSentences, endingSentences, differen
 async function describeOwnPay(courierId, currency) {
   const { courier: { pay = {} } = {}, cannotEstimate } = await ask("OversightService/PreviewMyPay", { courierId });
   if (cannotEstimate)
-    return gettext("This change may raise or lower your pay. We cannot work out the amount from your past work.");
+    return gettext("This change may raise or lower your pay. We can’t estimate by how much from your past work.");
   if (!pay.before && !pay.after) return "";
   const amounts = { before: money(pay.before, currency), after: money(pay.after, currency) };
   return pay.before === pay.after
     ? gettext(
-        "With this change, your last 30 days would still have paid {after}, for the same work (without tips).",
+        "With this change, you would still have earned {after} for your last 30 days of work, excluding tips.",
         amounts,
       )
     : gettext(
-        "With this change, your last 30 days would have paid {after} instead of {before} at today's rates, for the same work (without tips).",
+        "With this change, you would have earned {after} for your last 30 days of work, compared with {before} at today’s rates. Tips aren’t included.",
         amounts,
       );
 }
@@ -68,9 +68,9 @@ export function followPolicy(courierId = "", ...more) {
     lastResponse = JSON.stringify(response);
     useTimeZone(policy.timeZone || "UTC");
     $("notice").replaceChildren(
-      el("h2", { id: "notice-title" }, gettext("The rules for couriers, in short")),
+      el("h2", { id: "notice-title" }, gettext("Courier rules at a glance")),
       list(shortNotice),
-      el("p", { class: "quiet" }, gettext("“{name}”, version {version}, is in force.", policy)),
+      el("p", { class: "quiet" }, gettext("Current policy: “{name}”, version {version}.", policy)),
       ...more,
     );
     if (announced) showChange(announced, announcedChange);

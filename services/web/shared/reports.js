@@ -4,7 +4,7 @@ import { attempting, el, errorLine, icon, saveFile } from "/assets/shared/elemen
 import { gettext } from "/assets/shared/language.js";
 
 const ERRORS = {
-  failed_precondition: gettext("The market has no records of these months. Choose other months."),
+  failed_precondition: gettext("There are no records for these months. Choose a different period."),
   resource_exhausted: gettext("The server is preparing another document. Try again in a minute."),
 };
 

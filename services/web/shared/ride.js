@@ -60,7 +60,7 @@ export function billOf({ state, fare, expenses = [], money: totals = {} }) {
 
   const bill = table(
     gettext("Your bill"),
-    [gettext("line"), [gettext("amount"), "number"]],
+    [gettext("item"), [gettext("amount"), "number"]],
     [...rows, { name: capital(gettext("total")), amount: total }].map(({ name, amount }) => [
       name,
       [money(amount, currencyOf(fare.total)), "number"],

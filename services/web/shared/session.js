@@ -14,8 +14,8 @@ export const viewerId = () => viewer.person_id;
 
 const whySignedOut = (session) =>
   session.signed_out
-    ? gettext("Your session on this device was ended. Sign in again, or ask an operator for a new invitation.")
-    : gettext("You are signed out: your token has expired, or you signed out in another tab.");
+    ? gettext("You were signed out on this device. Sign in again, or ask an operator for a new invitation.")
+    : gettext("Your session expired, or you signed out in another tab.");
 
 /** Reload the page, discarding whatever the previous viewer saw or typed. The sign-in dialog then shows ``notice``. */
 function startAgain(notice) {
@@ -122,11 +122,11 @@ export function askToSignIn(notice = "") {
     startAgain("");
   });
   const how = viewer.sign_in_url
-    ? el("p", {}, gettext("You sign in on your organisation's page, and then return here."))
+    ? el("p", {}, gettext("You’ll be redirected to your organisation’s sign-in page, then back here."))
     : field(
         gettext("Invitation link or token"),
         token,
-        gettext("An operator can invite you. On the server, the command gig invite prints a link."),
+        gettext("Ask an operator for an invitation, or run “gig invite” on the server to get a link."),
       );
   problem.textContent = notice;
   $("sign-in")?.close();
@@ -156,11 +156,11 @@ function askToSwitch(people) {
   // Show the IDs if the names match, because anyone can copy the viewer's display name.
   const [viewer, other] = names[0] === names[1] ? people.map(({ person_id }) => `${names[0]} (${person_id})`) : names;
   const text = gettext(
-    "You are signed in as {viewer}. This link signs you in as another person, {other}, who then sees what you enter.",
+    "You’re signed in as {viewer}. This link will sign you in as {other}, who will be able to see anything you enter.",
     { viewer, other },
   );
   const dialog = openDialog(
-    gettext("Switch to another person?"),
+    gettext("Switch accounts?"),
     [
       el("p", {}, text),
       el(

@@ -77,10 +77,10 @@ export function etaOf({ stops, courier = {} }, stop) {
 
 /** Labels for the follow-up actions available to the courier and the desk. */
 export const FOLLOW_UPS = {
-  deliver: gettext("Deliver after all"),
+  deliver: gettext("Retry delivery"),
   correct: gettext("Correct the address and deliver"),
   giveBack: gettext("Return the goods"),
-  end: gettext("End without a return"),
+  end: gettext("End without return"),
 };
 
 /** @param {api.Job} job */
@@ -111,7 +111,7 @@ export const hasOnlyFollowUps = ({ stops }) =>
  */
 export function returnSentence(job) {
   const stop = job.stops.findLast(({ purpose }) => purpose === RETURN) ?? job.stops[0];
-  return gettext("The goods return to {address}, unless you choose another address.", {
+  return gettext("The goods will be returned to {address} unless you choose another address.", {
     address: stopName(stop).address,
   });
 }
@@ -126,9 +126,9 @@ const TITLES = {
   [HANDOVER]: gettext("Handover"),
 };
 const FAILURES = {
-  STOP_STATE_FAILED: [gettext("not served"), "bad"],
+  STOP_STATE_FAILED: [gettext("not completed"), "bad"],
   STOP_STATE_REMOVED: [gettext("removed"), ""],
-  STOP_STATE_CANCELLED: [gettext("not served"), ""],
+  STOP_STATE_CANCELLED: [gettext("not completed"), ""],
 };
 
 /** @param {api.JobStop} stop */

@@ -26,9 +26,9 @@ export const workedSeconds = (rows) => rows.reduce((all, { shift }) => all + sec
  */
 const doubts = ({ quietSince, claim }) =>
   [
-    quietSince && gettext("No sign of work for hours after {time}.", { time: shortTime(quietSince) }),
+    quietSince && gettext("No activity was recorded for several hours after {time}.", { time: shortTime(quietSince) }),
     claim &&
-      gettext("By late reports of the phone: {times}, with {breaks} of breaks.", {
+      gettext("Updates that arrived late from the phone show {times}, with {breaks} of breaks.", {
         times: shiftTimes(claim),
         breaks: minutes(seconds(claim.breaks)),
       }),
@@ -56,7 +56,7 @@ export function timesheet({ rows = [], gross }, control) {
       product(seconds(shift.worked) - nextDayS, shift.hourlyWage),
       nextDayS && product(nextDayS, shift.nextDayWage),
     ];
-    const arithmetic = gettext("{products} = {amount}, after {breaks} of breaks", {
+    const arithmetic = gettext("{products} = {amount}, excluding {breaks} of breaks", {
       products: products.filter(Boolean).join(" + "),
       amount: money(shift.grossMinorUnits, currency),
       breaks: minutes(seconds(shift.breaks)),
@@ -66,7 +66,7 @@ export function timesheet({ rows = [], gross }, control) {
       {},
       el("strong", {}, shiftTimes(shift)),
       " ",
-      shift.needsCheck && badge(gettext("to be checked"), "warn"),
+      shift.needsCheck && badge(gettext("needs review"), "warn"),
       el("div", { class: "quiet" }, arithmetic),
       ...doubts(shift).map((doubt) => el("div", {}, doubt)),
       reason && el("div", {}, badge(gettext("corrected"), "info"), " ", el("q", {}, reason)),
@@ -75,7 +75,7 @@ export function timesheet({ rows = [], gross }, control) {
   };
   const total = { hours: hoursText(workedSeconds(rows)), amount: moneyOf(gross) };
   return [
-    el("p", {}, gettext("{hours} hours and {amount} gross, in shifts that have ended.", total)),
+    el("p", {}, gettext("Completed shifts: {hours} hours, {amount} gross pay.", total)),
     el("ol", { class: "timesheet" }, ...rows.toReversed().map(item)),
   ];
 }

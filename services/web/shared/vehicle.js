@@ -35,7 +35,7 @@ function showDialog({ personId, vehicle = {}, phone: number, sharesPhone }, isOw
     field(gettext("Colour"), colour),
     isOwn && field(gettext("Phone"), phone),
     isOwn && el("label", { class: "check" }, shares, gettext("Give riders my number instead of the office’s")),
-    el("p", { class: "quiet" }, gettext("A rider sees this from acceptance until the ride ends.")),
+    el("p", { class: "quiet" }, gettext("Riders see these details from when a ride is accepted until it ends.")),
     problem,
     el("div", { class: "buttons end" }, el("button", { class: "primary" }, gettext("Save"))),
   );

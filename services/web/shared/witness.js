@@ -243,8 +243,8 @@ async function saveEvidence(checkpoint, alarms) {
 function explanationOf({ restored, time }) {
   const values = { time: exactTime(epoch(time)) };
   return restored
-    ? gettext("The server says that a backup was restored on {time}. This device cannot check that.", values)
-    : gettext("The server says that its database lost records on {time}. This device cannot check that.", values);
+    ? gettext("The server says it was restored from a backup ({time}). This device can’t verify that.", values)
+    : gettext("The server says some records were lost ({time}). This device can’t verify that.", values);
 }
 
 function warningsOf({ newest, alarms, refused }) {
@@ -252,7 +252,7 @@ function warningsOf({ newest, alarms, refused }) {
   const isRefused = refused?.count >= REFUSALS && refused.last - refused.first > REFUSAL_S;
   const changes = alarms.map((alarm, place) => ({
     title: gettext("Past records have been changed"),
-    text: gettext("On {time}, the server's records no longer matched those that this device saw before.", {
+    text: gettext("The server’s records didn’t match what this device had saved earlier (checked {time}).", {
       time: exactTime(alarm.time),
     }),
     more: alarm.conflict.rewind && explanationOf(alarm.conflict.rewind),
@@ -265,18 +265,20 @@ function warningsOf({ newest, alarms, refused }) {
   return [
     ...changes,
     (lost.lines || checked.agrees === false) && {
-      title: gettext("Your pay does not match its receipt"),
-      text: gettext("The server shows other pay lines than those that it has signed."),
+      title: gettext("Your pay doesn’t match your receipt"),
+      text: gettext("The pay shown now is different from the amounts on your signed receipt."),
       save,
     },
     lost.shifts && {
-      title: gettext("Your timesheet has lost a shift"),
-      text: gettext("This device has seen a shift or a correction that the server no longer shows."),
+      title: gettext("A shift is missing from your timesheet"),
+      text: gettext("A shift or correction that appeared on this device earlier is now missing from the server."),
       save,
     },
     isRefused && {
-      title: gettext("The records cannot be checked"),
-      text: gettext("The server has given no valid proof since {time}.", { time: exactTime(refused.first) }),
+      title: gettext("Records can’t be verified"),
+      text: gettext("This device hasn’t been able to verify the server’s records since {time}.", {
+        time: exactTime(refused.first),
+      }),
       save,
     },
   ].filter(Boolean);
@@ -288,7 +290,7 @@ const card = ({ title, text, more, save }) =>
     { class: "notice bad stack" },
     el("h2", {}, title),
     el("p", {}, text, " ", more),
-    save && el("p", {}, gettext("Save the evidence, and show it to a representative or an authority.")),
+    save && el("p", {}, gettext("Save the evidence and show it to a worker representative or the authorities.")),
     save && el("div", { class: "buttons" }, button(gettext("Save the evidence"), save, { icon: "download" })),
   );
 

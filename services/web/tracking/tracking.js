@@ -17,40 +17,40 @@ const FINAL = ["COMPLETED", "CANCELLED"];
 const REACHED = { SCHEDULED: 1, QUEUED: 1, ASSIGNED: 2, AT_PICKUP: 2, PICKED_UP: 3, COMPLETED: 4 };
 const WORDS = {
   JOB_KIND_DELIVERY: {
-    SCHEDULED: gettext("Planned for later"),
+    SCHEDULED: gettext("Scheduled for later"),
     QUEUED: gettext("Finding a courier"),
     CANCELLED: gettext("This order was cancelled"),
     EXPIRED: gettext("No courier was available"),
-    ASSIGNED: gettext("A courier is en route to collect your order"),
-    AT_PICKUP: gettext("The courier is collecting your order"),
+    ASSIGNED: gettext("A courier is on the way to pick up your order"),
+    AT_PICKUP: gettext("Your courier is picking up your order"),
     PICKED_UP: gettext("Your order is on its way"),
     COMPLETED: gettext("Your order was delivered"),
-    FAILED: gettext("Your order could not be delivered"),
+    FAILED: gettext("Your order couldn’t be delivered"),
     steps: [gettext("Ordered"), gettext("Confirmed"), gettext("On its way"), gettext("Delivered")],
-    SHORTAGE_NOBODY_ONLINE: gettext("No courier is online"),
-    SHORTAGE_NOBODY_FREE: gettext("No courier is free nearby"),
+    SHORTAGE_NOBODY_ONLINE: gettext("No couriers are online"),
+    SHORTAGE_NOBODY_FREE: gettext("No couriers are available nearby"),
     title: gettext("Your order"),
     courier: gettext("Your courier"),
-    code: gettext("Tell the courier this code when they arrive"),
-    map: gettext("Map with the destination and the courier"),
+    code: gettext("Give your courier this code when they arrive"),
+    map: gettext("Map showing your courier and the destination"),
   },
   JOB_KIND_RIDE: {
     SCHEDULED: gettext("Your ride is booked"),
     QUEUED: gettext("Finding a driver"),
     CANCELLED: gettext("This ride was cancelled"),
     EXPIRED: gettext("No driver was available"),
-    ASSIGNED: gettext("The driver is en route to the pickup"),
-    AT_PICKUP: gettext("The driver is waiting at the pickup"),
-    PICKED_UP: gettext("The ride has begun"),
-    COMPLETED: gettext("The ride has ended"),
-    FAILED: gettext("The ride could not be completed"),
+    ASSIGNED: gettext("Your driver is on the way"),
+    AT_PICKUP: gettext("Your driver is waiting at the pickup point"),
+    PICKED_UP: gettext("Your ride is in progress"),
+    COMPLETED: gettext("Your ride is complete"),
+    FAILED: gettext("Your ride couldn’t be completed"),
     steps: [gettext("Ordered"), gettext("Confirmed"), gettext("On its way"), gettext("Arrived")],
-    SHORTAGE_NOBODY_ONLINE: gettext("No driver is online"),
-    SHORTAGE_NOBODY_FREE: gettext("No driver is free nearby"),
+    SHORTAGE_NOBODY_ONLINE: gettext("No drivers are online"),
+    SHORTAGE_NOBODY_FREE: gettext("No drivers are available nearby"),
     title: gettext("Your ride"),
     courier: gettext("Your driver"),
-    code: gettext("Tell the driver this code at the destination"),
-    map: gettext("Map with your ride and the driver"),
+    code: gettext("Give your driver this code at the end of the ride"),
+    map: gettext("Map showing your ride and driver"),
   },
 };
 
@@ -74,40 +74,37 @@ async function track(rating = {}) {
 }
 
 const readiness = ({ expectedReadyTime }) =>
-  expectedReadyTime &&
-  gettext("Your order is expected to be ready at about {time}", { time: shortTime(expectedReadyTime) });
+  expectedReadyTime && gettext("Your order should be ready around {time}", { time: shortTime(expectedReadyTime) });
 
 /** Return the headline for a job that is waiting for its tour or its goods, if that is the case. */
 function waitingHeadline(job) {
-  if (job.isKept) return gettext("Your order waits for the next tour");
+  if (job.isKept) return gettext("Your order will go out on the next delivery run");
   if (REACHED[stateOf(job)] !== 1) return undefined;
-  if (job.promiseTime) return gettext("Your parcel arrives by {time}", { time: shortTime(job.promiseTime) });
+  if (job.promiseTime) return gettext("Your parcel will arrive by {time}", { time: shortTime(job.promiseTime) });
   return readiness(job);
 }
 
 /** Return the [time, caption] to display while the courier's position is stale. */
 const staleTimes = (expectedTime) =>
   epoch(expectedTime) > market.time + 60
-    ? [shortTime(expectedTime), gettext("No live location right now. This is the last estimate.")]
-    : ["", gettext("No live location right now, so we cannot give a time.")];
+    ? [shortTime(expectedTime), gettext("Live location is unavailable, so this time may be out of date.")]
+    : ["", gettext("Live location is unavailable, so we can’t estimate an arrival time.")];
 
 /** Return the [time, caption] to display before pickup: the pickup ETA, or the end of the free waiting time. */
 function pickupTimes({ expectedPickupTime, courier, state }) {
   const freeUntil = courier?.freeWaitEndTime;
   if (freeUntil)
     return epoch(freeUntil) > market.time
-      ? [shortTime(freeUntil), gettext("Waiting is free until then")]
-      : ["", gettext("The free waiting time is over. Please come to the car, or call.")];
+      ? [shortTime(freeUntil), gettext("Free waiting time ends")]
+      : ["", gettext("Your free waiting time is up. Please head to the car or call.")];
   if (!expectedPickupTime) return ["", ""];
   if (state === "JOB_STATE_QUEUED") return [shortTime(expectedPickupTime), gettext("Estimated pickup time")];
-  if (!courier) return [shortTime(expectedPickupTime), gettext("Planned pickup time")];
+  if (!courier) return [shortTime(expectedPickupTime), gettext("Scheduled pickup time")];
   if (courier.isPositionStale) return staleTimes(expectedPickupTime);
   const leftS = epoch(expectedPickupTime) - market.time;
   return [
     shortTime(expectedPickupTime),
-    leftS < 60
-      ? gettext("Picks you up any moment")
-      : gettext("Picks you up in about {duration}", { duration: minutes(leftS) }),
+    leftS < 60 ? gettext("Arriving now") : gettext("Pickup in about {duration}", { duration: minutes(leftS) }),
   ];
 }
 
@@ -118,7 +115,7 @@ function dropoffTimes(job) {
   const leftS = epoch(job.expectedTime) - market.time;
   const [early, late] = [job.earlyTime, job.lateTime].map(shortTime);
   const left =
-    leftS < 60 ? gettext("Arrives any moment") : gettext("Arrives in about {duration}", { duration: minutes(leftS) });
+    leftS < 60 ? gettext("Arriving now") : gettext("Arriving in about {duration}", { duration: minutes(leftS) });
   const range = early !== late && gettext("likely {early}–{late}", { early, late });
   return [shortTime(job.expectedTime), [left, range].filter(Boolean).join(", ")];
 }
@@ -133,7 +130,7 @@ const fact = (name, title, ...lines) =>
 
 function courierFact({ displayName, vehicleType, vehicle, position, accuracyMetres, stopsBefore }, words) {
   const stops = stopsBefore && ngettext("{count} stop before yours", "{count} stops before yours", stopsBefore);
-  const rough = position && accuracyMetres > COARSE_M && gettext("The position on the map is approximate.");
+  const rough = position && accuracyMetres > COARSE_M && gettext("The location on the map is approximate.");
   return fact(
     "person",
     displayName || words.courier,
@@ -207,12 +204,11 @@ function showFacts(job, words) {
   const facts = [];
   if (job.courier && job.expectedReadyTime) facts.push(fact("clock", readiness(job)));
   if (job.courier) facts.push(courierFact(job.courier, words));
-  if (job.courier?.phone)
-    facts.push(fact("phone", phoneLink(job.courier.phone), gettext("Call if you have a question")));
+  if (job.courier?.phone) facts.push(fact("phone", phoneLink(job.courier.phone), gettext("Call with any questions")));
   if (job.clientName && job.kind === "JOB_KIND_DELIVERY") facts.push(fact("box", job.clientName, gettext("Sender")));
   if (job.pickup) facts.push(fact("navigate", placeName(job.pickup), gettext("Pickup")));
   if (job.dropoff?.label) facts.push(fact("pin", job.dropoff.label, gettext("Destination")));
-  if (!REACHED[stateOf(job)]) facts.push(fact("alert", gettext("Please contact the sender of this link.")));
+  if (!REACHED[stateOf(job)]) facts.push(fact("alert", gettext("Please contact whoever sent you this link.")));
   showItems(
     $("facts"),
     facts,
@@ -228,18 +224,18 @@ async function rate(rating) {
 }
 
 function showExpired() {
-  $("sender").textContent = gettext("Follow your order");
+  $("sender").textContent = gettext("Track your order");
   $("main").replaceWith(
     el(
       "main",
       { id: "no-access", class: "empty" },
       icon("link"),
-      el("h2", {}, gettext("This link has expired or is not complete")),
+      el("h2", {}, gettext("This link has expired or is incomplete")),
       el(
         "p",
         {},
         gettext(
-          "A link works until one day after the end of its order. If you have a question, contact the sender of the link.",
+          "Tracking links expire one day after the order ends. If you have questions, contact whoever sent you the link.",
         ),
       ),
     ),

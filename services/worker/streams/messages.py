@@ -106,8 +106,8 @@ def _change_accepted(body: events_pb.ChangeAccepted) -> CourierMessage:
     if not body.paid_by_hour:
         return None
 
-    text = "A client has changed one of your jobs. Check your stops."
-    return body.change.courier_id, Message(notice=courier_pb.Notice(text=text))
+    text = "A client changed one of your jobs. Check your stops."
+    return body.change.courier_id, Message(notice=courier_pb.Notice(text=text, kind=courier_pb.NOTICE_KIND_JOB_CHANGED))
 
 
 def _change_answered(body: events_pb.ChangeAnswered) -> CourierMessage:
@@ -119,10 +119,7 @@ def _job_released(body: events_pb.JobReleased) -> CourierMessage:
     if not body.no_room:
         return None
 
-    text = (
-        f"Job {body.job_id} has been returned to the queue: the load in your vehicle leaves no room for it. "
-        f"{sentences.NO_CONSEQUENCE}"
-    )
+    text = f"Job {body.job_id} no longer fits in your vehicle, so it was unassigned. {sentences.NO_CONSEQUENCE}"
     return body.courier_id, Message(notice=courier_pb.Notice(text=text, job_id=body.job_id))
 
 
@@ -132,29 +129,28 @@ def _job_failed(body: events_pb.JobFailed) -> CourierMessage:
         return None
 
     amount = sum_earnings(body.postings, body.courier_id)
-    text = f"{sentences.explain_lost_contact(body, amount)} To contest it, call ContestDecision."
+    text = sentences.explain_lost_contact(body, amount)
     return body.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
 
 
 def _reported_late(body: events_pb.WorkReportedLate) -> CourierMessage:
-    text = f"Your report about job {body.job_id} waits for the desk, because the job had changed or left you."
+    text = f"Job {body.job_id} was changed or reassigned, so an operator needs to review your report."
     return body.courier_id, Message(notice=courier_pb.Notice(text=text, waiting_report_job_id=body.job_id))
 
 
 def _standing_changed(body: events_pb.StandingChanged) -> CourierMessage:
-    text = f"{sentences.explain_standing(body.change)} To contest it, call ContestDecision."
+    text = sentences.explain_standing(body.change)
     notice = courier_pb.Notice(text=text, decision_id=body.decision_id, contest_by_time=body.contest_by_time)
     return body.change.person_id, Message(notice=notice)
 
 
 def _rating_revised(body: events_pb.RatingRevised) -> CourierMessage:
-    text = f"A reviewer has revised the rating of job {body.rating.job_id}: {body.reason}"
+    text = f"A reviewer changed the rating for job {body.rating.job_id}: {body.reason}"
     return body.rating.rated_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.rating.decision_id))
 
 
 def _progress_flagged(body: events_pb.ProgressFlagged) -> CourierMessage:
-    explanation = f"{describe_flag(body.flag)} {describe_consequence(body.flag)}"
-    text = f"{explanation} To add your own statement, call ContestDecision."
+    text = f"{describe_flag(body.flag)} {describe_consequence(body.flag)}"
     return body.flag.courier_id, Message(notice=courier_pb.Notice(text=text, decision_id=body.decision_id))
 
 
@@ -187,7 +183,8 @@ def _documents_expiring(body: events_pb.DocumentsExpiring, zone: tzinfo) -> Cour
 
 def _offline(body: events_pb.CourierOffline) -> CourierMessage:
     decision_id = body.decision_id if body.shift.needs_check else ""
-    return body.courier_id, Message(notice=courier_pb.Notice(text="You are offline now.", decision_id=decision_id))
+    notice = courier_pb.Notice(text="You're offline.", decision_id=decision_id, kind=courier_pb.NOTICE_KIND_OFFLINE)
+    return body.courier_id, Message(notice=notice)
 
 
 # Events whose notice includes a time. Their builders take the market's time zone as a second argument.

@@ -50,25 +50,25 @@ STALE_POSITION = oversight_pb.ATTENTION_KIND_STALE_POSITION
 MAX_STALE_POSITIONS = 1_000
 SENTENCES = {
     oversight_pb.ATTENTION_KIND_GOODS_KEPT: (
-        "{jobs}: {courier}'s shift ended with goods undelivered. Delivery resumes next shift or after a handover."
+        "{jobs}: {courier}'s shift ended before delivery. It will resume next shift unless you arrange a handover."
     ),
-    oversight_pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} could not deliver. Decide where the goods go next.",
+    oversight_pb.ATTENTION_KIND_NOT_DELIVERED: "{jobs}: {courier} couldn't deliver. Decide what to do with the goods.",
     oversight_pb.ATTENTION_KIND_FAILED_RIDE: (
-        "{jobs}: {courier} ended the ride early and is paid more than the rider is charged. Check if a fare is due."
+        "{jobs}: {courier} ended the ride early, and their pay exceeds the fare. Check if the rider should be charged."
     ),
     oversight_pb.ATTENTION_KIND_NOBODY_THERE: "{jobs}: {courier} found nobody there. Call the recipient and follow up.",
     oversight_pb.ATTENTION_KIND_HANDED_BACK: (
-        "{jobs}: handed back by {courier}. Choose a courier, or leave it to matching."
+        "{jobs}: handed back by {courier}. Assign a courier or wait for an automatic match."
     ),
     oversight_pb.ATTENTION_KIND_UNSERVED_BOOKING: (
-        "{jobs}: the booked pickup is due, and no courier has accepted it. Assign a courier, or notify the client."
+        "{jobs}: the pickup is due and no courier has accepted the booking. Assign one or let the client know."
     ),
-    oversight_pb.ATTENTION_KIND_EXPIRED_BOOKING: "{jobs}: the booking has expired without a courier. Call the client.",
+    oversight_pb.ATTENTION_KIND_EXPIRED_BOOKING: "{jobs}: the booking expired without a courier. Call the client.",
     oversight_pb.ATTENTION_KIND_NO_VEHICLE: (
-        "{jobs}: no vehicle online can serve this booking. Ask a suitable courier to go online, or reserve it for one."
+        "{jobs}: no one online has a suitable vehicle. Ask a courier who does to go online, or reserve it for them."
     ),
     oversight_pb.ATTENTION_KIND_PLANNED_LATE: (
-        "{jobs}: no online courier can arrive on time. Ask another courier to go online, or notify the client."
+        "{jobs}: no online courier can arrive on time. Ask another courier to go online or let the client know."
     ),
     oversight_pb.ATTENTION_KIND_LATE_PICKUP: (
         "{jobs}: {courier} is late for the pickup, so the client can cancel for free. Call the courier or reassign it."
@@ -77,7 +77,7 @@ SENTENCES = {
         "{jobs}: {courier} is waiting at a stop. Call the courier or the contact at the stop."
     ),
     oversight_pb.ATTENTION_KIND_AWAITS_COURIER: (
-        "{jobs}: {courier} has not started yet. Ask them to open the app and go online, or choose another courier."
+        "{jobs}: {courier} hasn't started yet. Ask them to open the app and go online, or choose another courier."
     ),
 }
 
@@ -182,7 +182,7 @@ def _find_proposals(market: Market) -> Iterator[oversight_pb.AttentionItem]:
             courier_id=courier_id,
             since=job.queue_time if job.HasField("queue_time") else job.place_time,
             sentence=narrator.gettext(
-                "A round proposes {courier} for {jobs}. Assign this courier or another one.",
+                "{courier} is the suggested match for {jobs}. Assign them or choose another courier.",
                 courier=courier_id,
                 jobs=narrator.name_jobs(proposal.job_ids),
             ),
@@ -198,7 +198,8 @@ def _find_unconfirmed_jobs(market: Market) -> Iterator[oversight_pb.AttentionIte
             courier_id=courier_id,
             since=job.queue_time,
             sentence=Narrator(market).gettext(
-                "{courier} did not confirm job {job} in time. Rounds try again. Call the courier, or assign another.",
+                "{courier} didn't confirm job {job} in time, so it's being matched again. Call them or assign someone "
+                "else.",
                 courier=courier_id,
                 job=job.job_id,
             ),
@@ -341,7 +342,7 @@ def _build_jobs_item(
 
 def _find_reports(market: Market) -> Iterator[oversight_pb.AttentionItem]:
     for late in queries.late_reports(market):
-        advice = "This report arrived after the job or stop was taken from the courier: accept or reject it."
+        advice = "This report arrived after the courier was taken off the job or stop. Accept or reject it."
         yield _build_reports_item(market, oversight_pb.ATTENTION_KIND_LATE_REPORT, late.job_id, late.waiting, advice)
 
     for cash in queries.cash_differences(market):
@@ -384,16 +385,16 @@ def _find_stale_positions(sources: OverviewSources) -> Iterator[oversight_pb.Att
         courier_id = queries.courier_id(market, number)
         seen_us = index.last_ms(number) * 1000
         is_connected = sources.sessions.is_connected(courier_id)
-        stream = "the app's stream is open" if is_connected else "the app has no open stream"
+        link = "the app is connected" if is_connected else "the app isn't connected"
         yield oversight_pb.AttentionItem(
             id=market.derive_id("stale position", courier_id),
             kind=STALE_POSITION,
             subject=courier_id,
             since=timestamp(seen_us + limit_us),
             sentence=(
-                f"The last position from courier {courier_id} is {format_duration(now - seen_us)} old, and {stream}. "
-                f"The courier gets no offers until a position less than {format_duration(limit_us)} old arrives. "
-                "Ask the courier to open the app and allow location access."
+                f"Courier {courier_id} last sent a location {format_duration(now - seen_us)} ago, and {link}. "
+                f"They only get offers while their location is less than {format_duration(limit_us)} old. "
+                "Ask them to open the app and allow location access."
             ),
         )
 

@@ -76,6 +76,8 @@ class WebhookService:
     async def list_webhooks(self, call: Call[webhook_pb.ListWebhooksRequest]) -> webhook_pb.ListWebhooksResponse:
         pool = await self._runtime.wait_for_projections()
         webhooks = await lookups.list_webhooks(pool, self._runtime.market_id, call.request.client_id)
+        for webhook in webhooks:
+            webhook.signed_out = webhook.failure == SIGNED_OUT
         return webhook_pb.ListWebhooksResponse(webhooks=webhooks)
 
     async def test_webhook(self, call: Call[webhook_pb.TestWebhookRequest]) -> webhook_pb.TestWebhookResponse:

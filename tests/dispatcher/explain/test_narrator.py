@@ -104,8 +104,10 @@ def test_a_sentence_shows_the_number_of_the_job_and_the_display_name_and_its_ent
     harness.assign()
     harness.do(Command(SetProfileRequest(person_id="bo", display_name="Bo {Lind}")))
     event = events_pb.Event(courier_arrived={"courier_id": "bo", "job_id": "job"})
-    assert said(harness, event, ENGLISH)[1] == "Courier Bo {Lind} is at the pickup of job #1."
-    assert said(harness, event, GERMAN)[1] == "Kurier Bo {Lind} ist am Abholort des Auftrags #1."
+    assert said(harness, event, ENGLISH)[1] == "Courier Bo {Lind} will be marked as arrived at the pickup for job #1."
+    assert (
+        said(harness, event, GERMAN)[1] == "Die Ankunft von Kurier Bo {Lind} am Abholort wird für Auftrag #1 erfasst."
+    )
     entry = build_timeline_entry(event, Narrator(harness.market, FRENCH))
     assert entry.sentence == "Le coursier Bo {Lind} est arrivé au point de départ."
     assert (entry.subject_ids, entry.job_ids) == (["bo"], ["job"])

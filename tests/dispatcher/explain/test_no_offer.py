@@ -124,7 +124,7 @@ def test_the_filter_that_removed_the_courier_is_named(happens, expected) -> None
     happens(harness)
     explained = why(harness, "bo").rounds[-1]
     assert offer_pb.EligibilityFilter.Name(explained.gate) == f"ELIGIBILITY_FILTER_{expected}"
-    assert explained.sentence.startswith("You were not compared: ")
+    assert explained.sentence.startswith("You weren't considered because ")
 
 
 def test_a_courier_who_was_not_available_learns_why() -> None:
@@ -166,7 +166,7 @@ def test_a_job_without_couriers_online_was_in_no_round() -> None:
     harness = MarketHarness()
     harness.place()
     harness.round()
-    assert "No matching round included the job" in why(harness, "bo").sentence
+    assert "The job never reached matching" in why(harness, "bo").sentence
 
 
 def test_a_round_while_the_job_has_an_open_offer_says_who_holds_the_offer() -> None:
@@ -181,8 +181,8 @@ def test_a_round_while_the_job_has_an_open_offer_says_who_holds_the_offer() -> N
     other = why(harness, "far")
     assert holder.rounds[-1].sentence == "The job was being offered to you."
     assert other.rounds[-1].sentence == "The job was being offered to another courier."
-    assert "you were offered the job in 1, the job already had an open offer in 1" in holder.sentence
-    assert "you were compared in 1, the job already had an open offer in 1" in other.sentence
+    assert "you were offered the job (1×); the job already had an open offer (1×)" in holder.sentence
+    assert "you were considered (1×); the job already had an open offer (1×)" in other.sentence
 
 
 def test_many_rounds_are_summarised() -> None:
@@ -193,7 +193,8 @@ def test_many_rounds_are_summarised() -> None:
         harness.round()
     answer = why(harness, "bo")
     assert answer.rounds_in_all == 5
-    assert "you were offered the job in 1, you were excluded by the filter 'declined' in 4" in answer.sentence
+    assert "you were offered the job (1×); you had declined it" in answer.sentence
+    assert "(4×). Most recently:" in answer.sentence
 
 
 @pytest.mark.parametrize("name", ["plain", "shared"])
@@ -209,8 +210,8 @@ def test_a_round_is_recomputed_without_what_it_left_out(name) -> None:
     events = harness.take(harness.market.settle(opened, solve(opened.problem), harness.now))
     logged = events[0].round_settled
     assert (logged.set_aside_job_ids, logged.set_aside_numbers) == (["left-out"], [number])
-    assert "The job was left out of this round" in why(harness, "near", "left-out").sentence
-    assert "you were left out of this round" in why(harness, "left-out").sentence
+    assert "The job was skipped because of an error" in why(harness, "near", "left-out").sentence
+    assert "an error left you out of matching" in why(harness, "left-out").sentence
     assert why(harness, "near").rounds[0].verified
     assert {harness.state("job"), harness.state("other")} == {"OFFERED"}
     assert harness.state("left-out") == "QUEUED"

@@ -51,13 +51,19 @@ def test_each_preset_has_twelve_paragraphs_with_its_floors_and_the_same_numbers_
 
 def test_each_rule_on_standing_has_its_threshold_and_its_consequence() -> None:
     assert describe_standing_rules(PLAIN) == [
-        "If your score is clearly below 4.2 after 20 or more ratings, your account is put on watch.",
-        "If your score is clearly below 3.8 after 40 or more ratings, a human reviews your account.",
-        "If you give up more than 25 % of 20 or more accepted jobs before the pickup, your account is put on watch.",
-        "If the weighted number of safety reports about you reaches 2, a human reviews your account.",
+        "If your score is clearly below 4.2 after 20 or more ratings, your account will be put on watch.",
+        "If your score is clearly below 3.8 after 40 or more ratings, a person will review your account.",
         (
-            "A score is clearly below a limit if it stays below with a margin added for chance: 0.30 stars after 20 "
-            "recent ratings, and 0.16 after 100."
+            "If you've accepted 20 or more jobs and given up more than 25 % of them before pickup, your account will "
+            "be put on watch."
+        ),
+        (
+            "If safety reports about you add up to 2 (some reports count for less than others), a person will review "
+            "your account."
+        ),
+        (
+            "To allow for bad luck, your score only counts as “clearly below” a limit if it misses it by more than a "
+            "margin. The margin is 0.30 stars after 20 recent ratings, and 0.16 after 100."
         ),
     ]
 
@@ -65,11 +71,11 @@ def test_each_rule_on_standing_has_its_threshold_and_its_consequence() -> None:
 @pytest.mark.parametrize(
     ("change", "ends", "begins"),
     [
-        ('remove = ["privacy"]', "removed after 365 days", "kept without a time limit"),
-        ('matching.solver = "SOLVER_GREEDY_NEAREST"', "These times count", "nearest free courier"),
-        ('matching.matcher = "ours:choose"', "These times count", "own algorithm ours:choose"),
-        ("matching.weights.courier_waiting = 2.0", "without a job × -0.05", "without a job × -2"),
-        (shift_floor_toml(2300), "No pay is guaranteed", "at least $23.00 for each hour online"),
+        ('remove = ["privacy"]', "deleted after 365 days", "kept indefinitely"),
+        ('matching.solver = "SOLVER_GREEDY_NEAREST"', "seconds to the cost", "nearest free courier"),
+        ('matching.matcher = "ours:choose"', "seconds to the cost", "own algorithm (ours:choose)"),
+        ("matching.weights.courier_waiting = 2.0", "without a job takes 3 seconds", "without a job takes 120 seconds"),
+        (shift_floor_toml(2300), "no guaranteed minimum", "at least $23.00 an hour while online"),
         (
             'pays = [{ kind = "JOB_KIND_RIDE", base = 1 }, { kind = "JOB_KIND_DELIVERY", minimum = 7 }]',
             "$0.75 a kilometre",
@@ -77,18 +83,18 @@ def test_each_rule_on_standing_has_its_threshold_and_its_consequence() -> None:
         ),
         (
             f"[standing]\ndeclines_may_count = true\nrules = [{DECLINES}]",
-            "does not affect",
-            "more than 12.5 % of 1 or more",
+            "doesn't affect",
+            "1 or more offers and declined more than 12.5 %",
         ),
-        ("queues = { declines = 1, no_shows = 3 }", "You keep your place when", "After declining 1 offer of"),
+        ("queues = { declines = 1, no_shows = 3 }", "You keep your place when", "If you decline 1 offer from"),
         ('reviews.answer_within = "86400s"', "within 14 days", "within 1 day."),
-        ('notice.contact = "The {desk}, 0199 00."', "named no contact person", "decisions: The {desk}, 0199 00."),
+        ('notice.contact = "The {desk}, 0199 00."', "hasn't named a contact", "contact The {desk}, 0199 00."),
     ],
 )
 def test_a_change_names_what_ends_and_what_begins_and_nothing_else(change: str, ends: str, begins: str) -> None:
     ending, new = (" ".join(part) for part in find_changed_sentences(PLAIN, policy.apply_changes(PLAIN, change)))
     assert (ends in ending, ends in new, begins in ending, begins in new) == (True, False, False, True)
-    assert "Only a named human" not in ending + new
+    assert "Only a person" not in ending + new
 
 
 @given(

@@ -54,8 +54,8 @@ def test_an_offer_costs_what_the_notice_says(name: str) -> None:
         pickup_after=timestamp(harness.now),
         dropoff_before=timestamp(harness.now + 400 * SECOND),
     ).trip_duration.seconds
-    weights = {term: stated(notice, f"{one.words} × #") for term, one in COST_TERMS.items()}
-    weights["income_gap"] = -stated(notice, "up to # s lower")
+    weights = {term: one.sign * stated(notice, one.rule.format(seconds="#")) / 60 for term, one in COST_TERMS.items()}
+    weights["income_gap"] *= 60  # the only term that is not stated per minute
     used = harness.market.open_round(PositionDelta.none(), harness.now).problem.weights
     assert weights == pytest.approx({term: used.get_signed(term) for term in COST_TERMS})
 
@@ -64,7 +64,7 @@ def test_an_offer_costs_what_the_notice_says(name: str) -> None:
     seconds = dict.fromkeys(("pickup_time", "lateness", "deadhead"), drive_s)
     seconds |= {"courier_waiting": 100, "overdue": drive_s + trip_s - 400, "courier_time": 2 * trip_s}
     expected = {term: weights[term] * time_s for term, time_s in seconds.items()}
-    expected["overdue"] += stated(notice, "Each stop after its promised time adds # s")
+    expected["overdue"] += stated(notice, "Each stop that would be late adds # seconds")
     costs = {term.name: term.cost / 1000 for term in offer.reason.terms}
     assert dict.fromkeys(expected, 0.0) | costs == pytest.approx(expected, rel=0.01)
 
@@ -82,7 +82,7 @@ def test_explanations_call_each_term_as_the_notice_does(code: str) -> None:
     decisions = [explain(event, key.decision_id, key.person_id, chosen, language) for key in find_decisions(event)]
     labels = [(one.person_id, term.label) for one in decisions for term in one.term_labels]
     assert sorted(person for person, _ in labels) == ["far", "far", "near", "near"]
-    assert all(f"{label} ×" in " ".join(build_short_notice(chosen, language)) for _, label in labels)
+    assert all(label.lower() in " ".join(build_short_notice(chosen, language)).lower() for _, label in labels)
 
 
 @pytest.mark.parametrize("case", ["ride", "ordered time", "estimate", "late for the estimate"])
@@ -95,21 +95,21 @@ def test_a_job_and_its_wait_pay_what_the_notice_says(name: str, case: str) -> No
     job = harness.place(**({} if case == "ride" else MEAL), **ready)
     rates = notice.partition(f"tips, each {kind} pays ")[2].partition(". ")[0]
     by_rates = (
-        stated(rates, "# as a base")
+        stated(rates, r"base rate of \D+#")
         + stated(rates, "# a kilometre") * job.trip_distance_metres / 1000
         + stated(rates, "# a minute") * job.trip_duration.seconds / 60
     )
-    assert job.pay.total.minor_units / 100 == pytest.approx(max(by_rates, stated(rates, r"at least \D#")), abs=0.011)
+    assert job.pay.total.minor_units / 100 == pytest.approx(max(by_rates, stated(rates, r"minimum of \D#")), abs=0.011)
 
     harness.answer(next_offer(harness).offer_made.offer.offer_id)
-    free_min = stated(notice, rf"During a {kind}, waiting pays \S+ a minute after # min")
-    if case == "estimate" and "waiting at its pickup pays from your arrival" in notice:
+    free_min = stated(notice, rf"On a {kind}, you earn \S+ a minute for waiting, starting after # min")
+    if case == "estimate" and "paid waiting at the pickup starts when you arrive" in notice:
         free_min = 0
     if case == "late for the estimate":
-        holds_us = int(stated(notice, "# min or more after the estimate")) * 60 * SECOND
+        holds_us = int(stated(notice, "at least # min after the estimated time")) * 60 * SECOND
         harness.now = max(harness.now, timestamp_us(job.estimated_ready_time) + holds_us)
     harness.progress("ARRIVED", occurred_time=timestamp(harness.now))
     harness.now += 12 * 60 * SECOND
     harness.progress("PICKED_UP", occurred_time=timestamp(harness.now))
     paid = sum(event.job_picked_up.pay_waiting.minor_units for event in harness.log)
-    assert paid / 100 == pytest.approx(stated(notice, rf"During a {kind}, waiting pays \D#") * (12 - free_min))
+    assert paid / 100 == pytest.approx(stated(notice, rf"On a {kind}, you earn \D#") * (12 - free_min))

@@ -50,8 +50,8 @@ def test_the_timeline_names_stops_by_purpose_and_says_who_chose_them() -> None:
     assert [
         build_timeline_entry(event, Narrator(harness.market)).sentence.partition(" The fare")[0] for event in events
     ] == [
-        "Courier bo found nobody at the drop-off.",
-        "The goods could not be delivered, so they return.",
+        "Nobody was there when courier bo reached the drop-off.",
+        "The goods couldn't be delivered and will be returned.",
         "Courier bo chose to make a second attempt. The address is Elm Street.",
         "Courier bo chose to return the goods.",
         "Courier bo arrived at the return.",
@@ -106,7 +106,7 @@ def test_an_edit_and_a_correction_of_an_earlier_version_are_applied_and_explaine
     move_stop(harness, DROPOFF_ID, place_at(north(1500)))
     quoted, acted, changed = harness.log[-3:]
     words = Narrator(harness.market)
-    assert build_timeline_entry(quoted, words).sentence.startswith("An operator asked for the price")
+    assert build_timeline_entry(quoted, words).sentence.startswith("An operator got a quote")
     assert "edited the job" in build_timeline_entry(acted, words).sentence
     acted.operator_acted.intervention.kind = INTERVENTION_KIND_CHANGE_STOP
     changed.stop_changed.stop_id = DROPOFF_ID

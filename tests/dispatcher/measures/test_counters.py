@@ -15,7 +15,7 @@ from tests.sizes import Size
 from tests.support.measures import oracle
 from tests.support.measures.days import generate_day
 
-TIME_TOTALS = ("gig_courier_time_seconds", "gig_unpaid_time_seconds", "gig_commanded_time_seconds")
+TIME_TOTALS = ("gig_courier_time_seconds", "gig_unpaid_time_seconds", "gig_on_duty_seconds")
 
 
 def scrape(measures: Measures) -> dict[tuple[str, ...], float]:

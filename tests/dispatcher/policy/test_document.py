@@ -36,8 +36,8 @@ def test_the_presets_name_their_sources(name) -> None:
 
 def test_weights_are_listed_as_rounds_use_them() -> None:
     text = format_policy_document(policy.load("delivery"))
-    assert "extra driving × 0.47" in text
-    assert "Only a named human can restrict or end your account" in text
+    assert "extra driving adds 28.2 seconds" in text
+    assert "Only a person can restrict or close your account" in text
 
 
 def test_the_difference_lists_exactly_the_changed_parameters() -> None:
@@ -63,9 +63,6 @@ def test_money_has_the_units_of_its_currency() -> None:
 
 def test_couriers_learn_that_a_job_may_be_offered_to_others_too() -> None:
     chosen = policy.load("plain")
-    assert "at the same time. The first to accept" not in format_policy_document(chosen)
+    assert "at once. The first to accept" not in format_policy_document(chosen)
     chosen.offers.wave_size = 3
-    assert (
-        "Up to 3 couriers get an offer of the same job at the same time. The first to accept"
-        in format_policy_document(chosen)
-    )
+    assert "A job may be offered to up to 3 couriers at once. The first to accept" in format_policy_document(chosen)

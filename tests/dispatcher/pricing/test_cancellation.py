@@ -50,7 +50,7 @@ def test_a_client_who_cancels_late_pays_a_fee_to_the_courier() -> None:
     harness.wait(130)
     job = cancel(harness)
     assert job.fault == job_pb.FAULT_CLIENT
-    assert "en route for 2 min 10 s" in format_record_reason(job)
+    assert "on the way for 2 min 10 s" in format_record_reason(job)
     assert (job.money.fare_minor_units, job.money.pay_minor_units) == (500, 500)
 
 
@@ -60,7 +60,7 @@ def test_a_client_with_a_late_courier_pays_nothing_and_the_platform_compensates_
     harness.wait(600)
     job = cancel(harness)
     assert job.fault == job_pb.FAULT_PLATFORM
-    assert "later than announced to the client" in format_record_reason(job)
+    assert "later than the client had been told" in format_record_reason(job)
     money = job.money
     assert (money.fare_minor_units, money.pay_minor_units, money.platform_minor_units) == (0, 300, -300)
 
@@ -106,7 +106,7 @@ def test_a_client_pays_nothing_after_the_courier_arrived_too_late(ends_by, late_
         harness.progress("NO_SHOW")
     job = harness.job()
     assert (job.fault, job.money.fare_minor_units, job.money.pay_minor_units) == (fault, fare, pay)
-    assert ("40 min 0 s later than announced" in format_record_reason(job)) == (fault == job_pb.FAULT_PLATFORM)
+    assert ("40 min 0 s later than the client" in format_record_reason(job)) == (fault == job_pb.FAULT_PLATFORM)
 
 
 def test_a_job_that_returns_to_the_queue_has_no_announced_pickup() -> None:

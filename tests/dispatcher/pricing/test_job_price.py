@@ -17,8 +17,8 @@ from gig.v1.types_pb2 import Price
 @pytest.mark.parametrize(
     ("metres", "fare", "rule"),
     [
-        (100, 800, "-50 % of the $8.00 fare, down to the minimum of $8.00"),
-        (5000, 800, "-50 % of the $14.00 fare, down to the minimum of $8.00"),
+        (100, 800, "-50 % of the $8.00 fare, but not below the $8.00 minimum"),
+        (5000, 800, "-50 % of the $14.00 fare, but not below the $8.00 minimum"),
         (20_000, 1900, "-50 % of the $38.00 fare"),
     ],
 )

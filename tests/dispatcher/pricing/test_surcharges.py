@@ -72,8 +72,8 @@ def test_each_surcharge_is_an_explained_line_and_reaches_the_ledger() -> None:
         ("base", 500),
         ("trip of 4 km or more", 250),
         ("from city to hills", 300),
-        ("parcels: 10 × $0.50, after 2 included", 500),
-        ("85 kg × $0.10/kg, after 5 kg included", 850),
+        ("extra parcels: 10 × $0.50 (2 included)", 500),
+        ("85 kg extra × $0.10/kg (5 kg included)", 850),
         ("urgent: due within 1 h", 400),
     ]
     harness.online(vehicle_type=types_pb.VEHICLE_TYPE_VAN)
@@ -159,7 +159,7 @@ def test_the_notice_names_the_surcharges_in_pay_and_no_surge_where_there_is_none
     chosen.ClearField("surge")
     notice = " ".join(build_short_notice(chosen))
     assert "surge" not in notice
-    for text in ("$3.00 (from city to hills)", "$0.50 (each parcel beyond 2)", "$4.00 (urgent: due within 1 h)"):
+    for text in ("$3.00 (from city to hills)", "$0.50 (per parcel above 2)", "$4.00 (urgent: due within 1 h)"):
         assert text in notice
 
 

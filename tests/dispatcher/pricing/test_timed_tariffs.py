@@ -145,9 +145,9 @@ def test_a_clients_own_tariffs_have_their_own_hours_and_the_explanation_names_th
 def test_the_notice_says_when_each_pay_applies() -> None:
     sunday = RIDE | {"name": "Sunday", "weekdays": ["WEEKDAY_SUNDAY"], "holidays": ["2027-12-25"], "base": 800}
     notice = " ".join(build_short_notice(with_tariffs(FARES, [sunday, *PAYS])))
-    assert "from 00:00 to 24:00 (Sunday, Dec 25, 2027), the tariff “Sunday” applies" in notice
-    assert "from 22:00 to 06:00 (every day), the tariff “night” applies" in notice
-    assert "For every other ride: Before tips, each ride pays $4.00 as a base." in notice
+    assert "“Sunday” tariff applies to any ride with a pickup between 00:00 and 24:00 (Sunday, Dec 25, 2027)" in notice
+    assert "“night” tariff applies to any ride with a pickup between 22:00 and 06:00 (every day)" in notice
+    assert "For any other ride: Before tips, each ride pays a base rate of $4.00." in notice
 
 
 @pytest.mark.parametrize(

@@ -88,9 +88,9 @@ def test_a_layout_maps_column_names_and_units(name: str, tmp_path: Path) -> None
     result = research.audit(trips, layout=tmp_path / name if name == "other.toml" else None)
 
     facts = [text for _, text in result.description.list_facts()]
-    assert facts == ["1", "€10.00", "€10.00", "€1.24", "€30.00", "20.0 %"]
+    assert facts == ["1", "€10.00", "€10.00", "€1.24", "€30.00", "20.0%"]
     assert str(result.start) == "2026-03-04 17:30:00+00:00"
-    assert result.notes == ["Columns of offers that were not used: car."]
+    assert result.notes == ["Unused columns in the offers table: car."]
 
 
 def test_a_table_of_trips_may_call_its_time_column_request_time(tmp_path: Path) -> None:
@@ -149,7 +149,7 @@ def test_every_row_is_used_or_counted_whatever_is_missing_or_invalid(
 
     result = research.audit(offers.drop(absent), candidates=None if "offer_id" in absent else candidates)
 
-    skipped = sum(map(int, re.findall(r"Skipped (\d+) of 350 rows of offers", str(result))))
+    skipped = sum(map(int, re.findall(r"Skipped (\d+) of 350 rows in the offers table", str(result))))
     assert skipped <= len(cells)
     assert result.offers + skipped == 350
     if "outcome" in absent:
@@ -173,7 +173,7 @@ def test_an_invalid_cell_is_reported_with_its_row_and_column(column: str, text: 
     result = research.audit(offers)
 
     (note,) = result.notes
-    assert note.startswith(f"Skipped 1 of 5 rows of offers: {column} must be")
+    assert note.startswith(f"Skipped 1 of 5 rows in the offers table: {column} must ")
     assert note.endswith(f"(row {row + 1} has '{text}').")
     assert result.offers == 4
 

@@ -110,7 +110,7 @@ def test_a_finding_is_stated_in_words_and_money() -> None:
     result = research.audit(offers, by="group")
 
     summary = result.findings["pay:group"].summary
-    assert summary.startswith("Couriers in group B are offered 10.0 % less for similar trips than couriers in group A")
+    assert summary.startswith("Couriers in group B are offered 10.0% less for similar trips than couriers in group A")
     assert summary.endswith(f"about {loss:.2f} per offer.")
     assert result.courier_pay == pytest.approx(np.repeat([-5.26, 5.26], COURIERS // 2), abs=0.3)
 
@@ -148,7 +148,7 @@ def test_columns_that_cannot_be_told_apart_name_each_other() -> None:
 
     for name, twin in (("odd", "even"), ("even", "odd"), ("drives_van", "the control variables")):
         assert result.findings[f"pay:{name}"].verdict == "too little data"
-        assert f"{name} cannot be told apart from {twin}" in result.findings[f"pay:{name}"].summary
+        assert f"{name} can't be separated from {twin}" in result.findings[f"pay:{name}"].summary
 
 
 @pytest.mark.parametrize(

@@ -220,7 +220,7 @@ async def test_the_desk_sees_a_driver_who_falsely_reported_arriving_as_late(stre
         (0, 1500, SILENT, ""),
         (0, STEP_S, ROUGH, ""),
         (230, 60, 10, ""),
-        (280, 60, 10, "you were away from the zone"),
+        (280, 60, 10, "you were outside the zone"),
         (2000, 90, ROUGH, "your GPS was too inaccurate"),
     ],
 )

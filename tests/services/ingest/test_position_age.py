@@ -84,7 +84,7 @@ async def test_a_courier_with_a_stale_position_gets_no_offer_until_a_newer_one_a
         wait = await market.transparency.ExplainWait(request, metadata=caller("operator", "olu"))
         assert [(one.gate, one.removed) for one in wait.gates] == [(offer_pb.ELIGIBILITY_FILTER_POSITION, 1)]
         assert (wait.couriers_considered, wait.couriers_eligible) == (1, 0)
-        assert "1 with an old position" in wait.sentence
+        assert "1 with an outdated location" in wait.sentence
 
         bo.cut()
         assert (await bo.hello()).live_position.stale
@@ -114,7 +114,7 @@ async def test_a_courier_learns_that_a_stale_position_kept_them_out_of_a_round(s
 
         request = transparency_pb.ExplainDecisionRequest(decision_id=offer.offer_id)
         decision = (await market.transparency.ExplainDecision(request, metadata=caller("courier", "cy"))).decision
-        assert decision.sentence.startswith("You were the only one of 2 available couriers who could take this job")
+        assert decision.sentence.startswith("Of 2 available couriers, only you could take this job")
 
         (round_,) = [event.round_settled for event in await market.log() if event.HasField("round_settled")]
         number = queries.courier_number(market.host.market, "bo")

@@ -169,7 +169,7 @@ async def test_no_job_is_lost_while_osrm_is_killed_or_frozen_and_the_log_needs_n
                 process.resume()
             await priced_by(ROUTER)
             marked = next(job for job in placed if job.trip_source == TABLE)
-            assert any(["not measured by the router" in entry.sentence async for entry in olu.history_of_job(marked)])
+            assert any(["not from an actual route" in entry.sentence async for entry in olu.history_of_job(marked)])
         assert output_lines(server, "has exited: it was killed")
         assert output_lines(server, "did not respond within 1 s")
         assert output_lines(server, "(car) is back")

@@ -69,18 +69,18 @@ MISSING_DATA = 'ALERTS{alertname=~"DecisionsUnexplained|OffersIncomplete|ServerD
 # What panels can say after the log of the large fleet.
 NO_SUCH_EVENTS = {
     "No alerts are firing",
-    "No promised times in this period",
-    "No contests decided in this period",
+    "No jobs with a promised time in this period",
+    "No appeals decided in this period",
     "No second opinions yet, or all opinions are the same",
     "Not audited yet",
     "No tracked jobs completed in this period",
-    "No traffic learned",
-    "No client is watching a pickup",
+    "No traffic data yet",
+    "No clients are tracking a pickup",
     "No rejected orders in this period",
-    "No area lost three jobs within an hour",
-    "No audit result yet. An operator can get one by running `gig audit`.",
+    "No areas with three or more lost jobs in an hour",
+    "No audit results yet. An operator can run `gig audit` to generate them.",
     "No failed requests in this period",
-    "No router, or no jobs in this period",
+    "No routing service, or no jobs in this period",
 }
 
 

@@ -176,7 +176,7 @@ def test_each_market_shows_earnings_in_units_of_its_own_currency(tmp_path: Path)
         series[f'gig_courier_time_seconds{{{market}, phase="P3"}}'] = "0+3600x10"
         series[f'gig_pay_minor{{{market}, line="base", currency="{currency}"}}'] = "0+1247x10"
         series[f'gig_currency_minor_units{{{market}, currency="{currency}"}}'] = f"{minor_units}+0x10"
-        (expr,) = queries(TITLED["Mean earnings per online hour"], currency).values()
+        (expr,) = queries(TITLED["Average earnings per online hour"], currency).values()
         expected[expr] = {f'{{currency="{currency}"}}': shown}
     check(tmp_path, series, expected)
 

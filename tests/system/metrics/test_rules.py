@@ -190,8 +190,8 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
     ),
     "LongDays": (
         20,
-        [f'gig_long_spells_total{{{M}, at_least="12h"}} 0x9 1+0x300'],
-        [f'gig_long_spells_total{{{M}, at_least="10h"}} 0x9 1+0x300'],
+        [f'gig_long_shifts_total{{{M}, at_least="12h"}} 0x9 1+0x300'],
+        [f'gig_long_shifts_total{{{M}, at_least="10h"}} 0x9 1+0x300'],
     ),
     "LockedOutWithoutNotice": (
         20,
@@ -260,8 +260,8 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
     ),
     "InternalErrors": (
         30,
-        [f'gig_set_aside_total{{{M}, loop="surge"}} 0+1x300'],
-        [f'gig_set_aside_total{{{M}, loop="surge"}} 3+0x300'],
+        [f'gig_skipped_errors_total{{{M}, loop="surge"}} 0+1x300'],
+        [f'gig_skipped_errors_total{{{M}, loop="surge"}} 3+0x300'],
     ),
     "EventsLost": (30, counters(log_lost_events="5+0x300"), counters(log_lost_events="0+0x300")),
     "BackupMissing": (
@@ -311,8 +311,11 @@ FIRES: dict[str, tuple[int, list[str], list[str] | None]] = {
     ),
     "CallsTurnedAway": (
         30,
-        ['gig_refused_total{limit="capacity"} 0+61x300'],
-        ['gig_refused_total{limit="capacity"} 0+59x300', 'gig_refused_total{limit="calls"} 0+600x300'],
+        ['gig_requests_rejected_total{limit="capacity"} 0+61x300'],
+        [
+            'gig_requests_rejected_total{limit="capacity"} 0+59x300',
+            'gig_requests_rejected_total{limit="calls"} 0+600x300',
+        ],
     ),
     "MarketNotAccepting: no worker": (
         5,

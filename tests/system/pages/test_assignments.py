@@ -35,7 +35,7 @@ async def test_a_proposed_job_is_assigned_handed_back_and_confirmed(desk: Desk, 
     dialog = screen.get_by_role("dialog")
     await dialog.get_by_label("Name").fill("Bo Lind")
     await dialog.get_by_label("How the courier is paid").select_option(label="By the hour")
-    await dialog.get_by_label("Gross wage").fill("14,50")
+    await dialog.get_by_label("Gross hourly wage").fill("14,50")
     await check_accessible(screen, "dialog")
     await dialog.get_by_role("button", name="Create the link").click()
     link = await dialog.get_by_label("Link", exact=True).input_value()
@@ -64,7 +64,7 @@ async def test_a_proposed_job_is_assigned_handed_back_and_confirmed(desk: Desk, 
         await needs.get_by_role("button", name="Assign").click()
         await phone.tap(phone.button("Confirm"))
         await expect(phone.stop).to_contain_text("Bookshop")
-        await expect(phone.page.get_by_text("As the market proposed")).to_have_count(0)
+        await expect(phone.page.get_by_text("Suggested by the system")).to_have_count(0)
 
         spec.dropoff.CopyFrom(place(48.22, 16.38, "9 Park Lane"))
         spec.collect_minor_units = 1250

@@ -123,7 +123,7 @@ async def test_the_boards_follow_the_operators_own_market_on_its_clock(server: S
             assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
         await page.reload()
-        await expect(find_panel(page, "Memory")).to_contain_text("Only for operators of all markets")
+        await expect(find_panel(page, "Memory")).to_contain_text("Requires operator access to all markets")
         assert errors == []
 
 
@@ -132,7 +132,7 @@ async def test_without_plotly_a_chart_keeps_its_latest_values(server: ServerProc
         await page.route("**/plotly.min.js", lambda route: route.fulfill(content_type="text/javascript", body=""))
         await page.goto(build_link(server, "/measures?board=gig-dispatch"))
 
-        panel = find_panel(page, "Was Kuriere tun")
+        panel = find_panel(page, "Aktivität der Kuriere")
         await expect(panel).to_contain_text("im Auftrag 0")
         await panel.scroll_into_view_if_needed()
         await expect(panel.locator(".chart")).to_contain_text("pip install '.[charts]'")

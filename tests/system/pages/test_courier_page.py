@@ -194,7 +194,7 @@ async def test_a_driver_sees_a_ride_in_words_and_adds_a_toll_and_a_rating_withou
     await phone.accept()
     await phone.arrive()
     fare = job.fare.total.minor_units
-    for text in ("7 High Street", "Mia Roca", "3 people", dollars(fare), "You have waited", "report that nobody came"):
+    for text in ("7 High Street", "Mia Roca", "3 people", dollars(fare), "You’ve been waiting", "report a no-show"):
         await expect(phone.stop).to_contain_text(text)
     await phone.tap(phone.button("Rider is in the car"))
     await phone.all_sent()
@@ -218,7 +218,7 @@ async def test_a_driver_sees_a_ride_in_words_and_adds_a_toll_and_a_rating_withou
     await shift.shop.rate(job, 5)
     received = await shift.shop.call(ListRatingsRequest(person_id=job.client_id))
     assert [rating.stars for rating in received.ratings] == [4]
-    await expect(phone.alerts).not_to_contain_text("refused")
+    await expect(phone.alerts).not_to_contain_text("was rejected")
 
 
 async def test_the_menu_stays_on_a_narrow_phone_whatever_the_bar_says(shift: Shift) -> None:
@@ -237,7 +237,7 @@ async def test_the_menu_stays_on_a_narrow_phone_whatever_the_bar_says(shift: Shi
 async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shift: Shift) -> None:
     phone = shift.phone
     page = shift.phone.page
-    advice = page.get_by_text("Browsers stop sending your position")
+    advice = page.get_by_text("Your browser stops sharing your location")
     await expect(advice).to_be_visible()
     await check_accessible(page)
 
@@ -251,7 +251,7 @@ async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shif
     await check_accessible(page)
     await expect(advice).to_be_hidden()
     await expect(phone.question.get_by_text("You were")).to_be_hidden()
-    await phone.question.get_by_text("Why?").tap()
+    await phone.question.get_by_text("Why me?").tap()
     await expect(phone.question.get_by_text("You were")).to_be_visible()
 
     await phone.accept()
@@ -275,7 +275,7 @@ async def test_a_courier_delivers_a_job_from_the_invitation_to_the_earnings(shif
     assert not (await shift.operator.courier(shift.courier_id)).HasField("live_position")
     await expect(phone.alerts).to_be_empty()
 
-    await page.get_by_role("button", name="Hide this advice").tap()
+    await page.get_by_role("button", name="Hide these tips").tap()
     await page.get_by_role("link", name="Today").tap()
     await expect(page.get_by_role("row", name=f"#{job.number}")).to_contain_text(dollars(done.money.pay_minor_units))
     await page.get_by_role("link", name="Back to my jobs").tap()
@@ -292,14 +292,14 @@ async def test_an_offer_shows_the_couriers_own_time_and_a_stop_warns_of_an_appro
     trip = await phone.question.get_by_role("listitem").filter(has_text="Drop-off").inner_text()
     await phone.accept()
     await expect(phone.stop).to_contain_text("Bakery")
-    await expect(phone.stop).not_to_contain_text("lacks this house")
+    await expect(phone.stop).not_to_contain_text("isn’t on the map")
     plan = (await shift.operator.courier(shift.courier_id)).courier.plan
     pickup, dropoff = (stop.expected_time.seconds for stop in plan)
     shown_s = 60 * int(re.findall(r"(\d+)\smin", trip)[0])
     assert shown_s == pytest.approx(dropoff - pickup, abs=31)
     assert shown_s > job.trip_duration.seconds + 60
     await phone.do_next_stop()
-    await expect(phone.stop).to_contain_text("lacks this house")
+    await expect(phone.stop).to_contain_text("isn’t on the map")
 
 
 async def test_many_notices_leave_the_next_stop_on_a_small_screen(shift: Shift) -> None:
@@ -343,7 +343,7 @@ async def test_work_without_a_network_survives_a_reload_and_keeps_its_times(shif
     await expect(phone.stop).to_contain_text("12 Mill Lane")
     await phone.do_next_stop()
     await phone.page.reload()
-    await expect(phone.unsent).to_contain_text("No connection. 5 reports wait")
+    await expect(phone.unsent).to_contain_text("No connection. 5 reports are waiting")
     assert (await shift.operator.job(job)).state == job_pb.JOB_STATE_ASSIGNED
 
     connected = (await shift.operator.market()).time.ToDatetime(UTC)
@@ -382,7 +382,7 @@ async def test_reports_and_work_that_an_earlier_page_left_on_the_phone_survive_a
     done = await shift.result(job)
     assert done.outcome == job_pb.JOB_OUTCOME_DELIVERED
     assert all(stop.HasField("arrive_time") for stop in done.stops)
-    await expect(phone.alerts).not_to_contain_text("refused")
+    await expect(phone.alerts).not_to_contain_text("was rejected")
 
 
 async def test_a_report_whose_response_is_lost_counts_once(shift: Shift) -> None:
@@ -401,14 +401,14 @@ async def test_a_report_whose_response_is_lost_counts_once(shift: Shift) -> None
     await expect(phone.stop).to_contain_text("Return")
     await phone.do_next_stop()
     assert (await shift.result(job)).outcome == job_pb.JOB_OUTCOME_RETURNED
-    await expect(phone.alerts).not_to_contain_text("refused")
+    await expect(phone.alerts).not_to_contain_text("was rejected")
 
 
 @pytest.mark.parametrize(
     ("status", "cause", "remedy"),
     [
         (413, "too large", "Send a smaller picture"),
-        (None, "breaking off", "Send a smaller picture"),
+        (None, "keeps dropping", "Send a smaller picture"),
         (403, "error 403", "Send a new photo"),
         (502, "error 502", ""),
         (200, "error 200", ""),
@@ -434,7 +434,7 @@ async def test_a_photo_that_a_proxy_refuses_stays_and_holds_up_no_other_job(
     await page.reload()
     await phone.do_next_stop()
     await phone.do_next_stop()
-    await expect(phone.unsent).to_have_text("2 reports wait on this phone.")
+    await expect(phone.unsent).to_have_text("2 reports are waiting to be sent.")
     assert (await shift.operator.job(other)).state == job_pb.JOB_STATE_COMPLETED
     await check_accessible(page)
     if remedy:
@@ -456,7 +456,7 @@ async def test_the_page_tells_a_failing_server_from_a_lost_connection(shift: Shi
     await shift.accepted()
     await shift.phone.page.route("**/api/**", lambda route: route.fulfill(status=502, body="Bad gateway"))
     await shift.phone.arrive()
-    await expect(shift.phone.unsent).to_contain_text("(error 502). The page keeps trying. 1 report waits")
+    await expect(shift.phone.unsent).to_contain_text("(error 502). Retrying… 1 report is waiting")
 
 
 async def test_a_wrong_code_holds_the_later_reports_until_it_is_corrected(shift: Shift) -> None:
@@ -487,7 +487,7 @@ async def test_a_courier_learns_of_a_job_that_was_taken_away_and_that_the_report
     await expect(phone.alerts).to_contain_text(f"An operator cancelled job #{job.number}.")
     await phone.page.reload()
     await expect(phone.alerts).to_contain_text("the shop is closed")
-    await expect(phone.alerts).to_contain_text(f"Your report about job #{job.number} waits for the desk")
+    await expect(phone.alerts).to_contain_text(f"Job #{job.number} was changed or reassigned")
     await expect(phone.stop).to_be_hidden()
 
     other = await shift.order()
@@ -516,21 +516,21 @@ async def test_the_desk_accepts_a_late_delivery_with_another_amount_by_one_click
     await phone.arrive()
     await phone.button("Delivered").tap()
     dialog = phone.page.get_by_role("dialog")
-    await dialog.get_by_role("button", name="Another amount").tap()
+    await dialog.get_by_role("button", name="Other amount").tap()
     await dialog.get_by_label("Cash taken").fill("30,50")
-    await dialog.get_by_label("Why this amount?").fill("one cake was missing")
+    await dialog.get_by_label("Reason for this amount").fill("one cake was missing")
     await check_accessible(phone.page)
     await phone.tap(dialog.get_by_role("button", name="Delivered"))
     await phone.regain_network()
-    await expect(phone.alerts).to_contain_text("waits for the desk")
+    await expect(phone.alerts).to_contain_text("an operator needs to review your report")
 
     await page.goto(urljoin(phone.page.url, f"/#token={phones_server.wallet.token('operator', 'olu')}"))
     await page.locator(f"#groups [data-group=attention] a[href*='{job.job_id}']").first.click()
-    accept = page.get_by_role("button", name="Accept the report")
+    accept = page.get_by_role("button", name="Accept report")
     await expect(accept).to_be_visible()
     await check_accessible(page)
     await accept.click()
-    await expect(page.locator("#stops")).to_contain_text("took $30.50 instead of $35.00 · one cake was missing")
+    await expect(page.locator("#stops")).to_contain_text("collected $30.50 instead of $35.00 · one cake was missing")
     await expect(accept).to_be_hidden()
     assert (await shift.result(job)).state == job_pb.JOB_STATE_COMPLETED
 
@@ -563,7 +563,7 @@ async def test_an_offer_never_takes_the_place_of_the_buttons_of_a_stop(shift: Sh
     await phone.page.evaluate(TAKES_TAPS_AT_ONCE)
     offered = await shift.order()
     assert not await phone.page.evaluate("takesTaps")
-    await expect(phone.question).to_contain_text(re.compile(r"Drop-off after [\d.]+\sk?m(near|[a-z-]+ of) the pickup"))
+    await expect(phone.question).to_contain_text(re.compile(r"[\d.]+\sk?m trip(near|[a-z-]+ of) the pickup"))
     box = await phone.question.get_by_role("button", name="Accept").bounding_box()
     assert box is not None
     assert box["y"] + box["height"] < 844 / 2
@@ -592,7 +592,7 @@ async def test_pickups_at_one_place_are_one_visit_also_without_a_network(shift: 
     await phone.page.get_by_role("dialog").get_by_label("Code").fill(jobs[3].stops[0].code)
     await phone.tap(phone.page.get_by_role("dialog").get_by_role("button", name="Picked up"))
     await phone.page.reload()
-    await expect(phone.unsent).to_contain_text("7 reports wait")
+    await expect(phone.unsent).to_contain_text("7 reports are waiting")
     await phone.regain_network()
     results = [await shift.result(job) for job in jobs]
     assert [job.stops[0].HasField("end_time") for job in results] == [True, True, False, True]
@@ -633,7 +633,7 @@ async def test_notices_and_the_couriers_own_page_name_a_job_by_its_number(shift:
     page = shift.phone.page
     await phone.go_online()
     job = await shift.assigned()
-    sentence = f"An operator chose the courier of job #{job.number}."
+    sentence = f"An operator chose the courier for job #{job.number}."
     await expect(phone.alerts).to_contain_text(sentence)
     await phone.do_next_stop()
     await phone.do_next_stop()
@@ -686,7 +686,7 @@ async def test_the_page_is_installable_and_says_what_keeps_it_from_working(shift
     await page.context.clear_permissions()
     await page.context.grant_permissions([])
     await phone.button("Go online").tap()
-    await expect(page.locator("#problem")).to_contain_text("Allow it in the settings")
+    await expect(page.locator("#problem")).to_contain_text("Location access is blocked")
 
     await page.goto(f"{page.url}?market={(await shift.operator.market()).market_id}")
     await page.locator("link[rel=manifest]").wait_for(state="attached")
@@ -697,10 +697,10 @@ async def test_the_page_is_installable_and_says_what_keeps_it_from_working(shift
 
     second = await page.context.new_page()
     await second.goto(page.url)
-    await expect(page.get_by_text("You now work on another phone or in another window.")).to_be_visible()
+    await expect(page.get_by_text("The app is now open on another phone or in another window.")).to_be_visible()
     await page.close()
     await shift.operator.call(SignOutRequest(person_id=shift.courier_id, all_devices=True))
-    await expect(second.get_by_role("dialog")).to_contain_text("Your session on this device was ended")
+    await expect(second.get_by_role("dialog")).to_contain_text("You were signed out on this device")
     await expect(second.locator("#main")).to_be_hidden()
 
 
@@ -727,7 +727,7 @@ async def test_the_demos_visitor_does_a_job_in_a_simulated_car_and_goes_offline_
         await car.step(clock, 0)
         await expect(phone.page.locator("#car")).to_contain_text(re.compile(r"83\d\sm to go"))
         await car.step(clock, 600)
-        await expect(phone.page.locator("#car")).to_contain_text("The car is at the stop")
+        await expect(phone.page.locator("#car")).to_contain_text("The car has arrived")
         await phone.tap(phone.button("Arrived"))
         await phone.tap(phone.page.locator("#next-step"))
         await phone.all_sent()

@@ -48,14 +48,14 @@ async def take_order_by_phone(desk: Page) -> None:
     await choose(desk, "Pickup", "Juniper Street 9")
     await choose(desk, "Drop-off", "Alder Street 1")
     await expect(desk.locator(".price strong")).to_contain_text("€")
-    await press(desk, "Place the order")
+    await press(desk, "Place order")
     await press(desk, "Done")
     await desk.locator("#groups").get_by_role("link", name="#31").click()
     await expect(desk.locator("#timeline")).to_contain_text("entered by operator")
 
 
 async def settle_month(desk: Page, folder: MarketFolder) -> None:
-    await desk.get_by_role("link", name="Month").click()
+    await desk.get_by_role("link", name="Billing").click()
     people = await exported(desk, "Summary (CSV)")
     jobs = await exported(desk, "Job by job (CSV)")
     ledger = await ledger_of(folder)
@@ -97,7 +97,7 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
             await phone.all_sent()
         accepted = desk.locator("[data-group=en_route] [data-job]", has_text="Bakery").filter(has_text="First courier")
         await accepted.first.click()
-        await act(desk, "Complete for the courier")
+        await act(desk, "Mark as completed")
         await press(desk, "The courier’s phone is dead")
         await expect(desk.locator("#subject-head")).to_contain_text("completed")
         await expect(desk.locator("[data-group=done] [data-job]")).to_have_count(1)
@@ -114,9 +114,9 @@ async def test_a_co_operative_runs_its_first_day(browser: Browser) -> None:
             await expect(recipient.locator("#range")).to_contain_text("likely")
 
             await accepted.first.drag_to(desk.locator("#online > li", has_text="Second courier"))
-            await desk.get_by_label("The courier has agreed").check()
+            await desk.get_by_label("The courier already agreed").check()
             await desk.get_by_label("How did they agree?").fill("by radio")
-            await press(desk, "The courier cannot be reached")
+            await press(desk, "Can’t reach the courier")
             await expect(desk.locator("#job-courier")).to_have_text("Second courier")
             await expect(recipient.locator("#facts")).to_contain_text("Second courier")
 
@@ -170,17 +170,17 @@ async def start_shift_and_pocket_phone(phone: Phone, row: Locator, pushes: PushS
     """Return the addresses for Traccar Client and OsmAnd. ``row``: the courier at the desk."""
     page = phone.page
     await expect(page.get_by_role("link", name="Today")).to_contain_text("0:00 h")
-    addresses = await create_key(page, "Positions with a locked phone", "Traccar Client", "OsmAnd")
+    addresses = await create_key(page, "Background location", "Traccar Client", "OsmAnd")
     await phone.go_online()
     url = page.url
     await page.goto("about:blank")
-    await expect(row).to_contain_text("not reachable")
-    await expect(row).to_contain_text("Position")
+    await expect(row).to_contain_text("unreachable")
+    await expect(row).to_contain_text("Located")
     await expect(row.locator(".good")).to_have_count(0)
     await page.goto(url)
     await pushes.turn_on_alerts(page)
     await check_accessible(page)
-    await press(page, "Test the alert")
+    await press(page, "Test alerts")
     assert (await pushes.next()).content["kind"] == "test"
     await page.goto("about:blank")
     return addresses
@@ -189,7 +189,7 @@ async def start_shift_and_pocket_phone(phone: Phone, row: Locator, pushes: PushS
 async def order_and_restart(folder: MarketFolder, shop: Page, key: str, receiver: Receiver) -> None:
     """Order two parcels by key, while the shop's webhook hangs. It gets them after a restart of the server."""
     await shop.get_by_label("Webhook URL").fill(receiver.url)
-    await press(shop, "Save the webhook")
+    await press(shop, "Save webhook")
     receiver.secret = await shop.get_by_role("textbox", name="Signing secret").input_value()
     for number, door in enumerate(DOORS[:2]):
         spec = delivery(place(*ADDRESSES[SHOP], SHOP), place(*ADDRESSES[door], door))
@@ -216,7 +216,7 @@ async def send_positions(traccar: str, osmand: str, row: Locator, now: datetime)
 
 
 async def check_wages_and_cash(desk: Page) -> None:
-    await desk.get_by_role("link", name="Month").click()
+    await desk.get_by_role("link", name="Billing").click()
     rows = await exported(desk, "Summary (CSV)")
     wages = [row for row in rows if row["account"] == "wages"]
     assert sorted(row["name"] for row in wages) == ["Anna", "Pau"]
@@ -248,7 +248,7 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket() -> No
             await page.route("**/maplibre-gl.js", lambda route: route.abort())
         await desk.goto(folder.links()[-1])
         await shop.goto(re.findall(r"http\S+", await folder.gig("invite", "client", "bakery"))[0])
-        key, example = await create_key(shop, "Your own program", "Key", "Try it")
+        key, example = await create_key(shop, "API keys and webhooks", "Key", "Try this command")
         async with (
             phone_with(browser, await invite(desk, "Anna"), ADDRESSES[SHOP]) as anna,
             phone_with(browser, await invite(desk, "Pau"), ADDRESSES[SHOP]) as pau,
@@ -261,7 +261,7 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket() -> No
             await desk.locator("[data-group=tours]").get_by_role("link", name=re.compile("2 jobs.*Anna")).click()
             await confirm(await act(desk, "Give the tour to a courier"))
             push = await pushes.next()
-            assert await show(anna.page.context, push) == "You have new work"
+            assert await show(anna.page.context, push) == "You have a new assignment"
             await anna.page.goto(push.content["url"])
             await anna.tap(anna.button("Confirm"))
             await anna.do_next_stop()
@@ -275,7 +275,7 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket() -> No
             handover = await act(desk, "Give the route to another courier", **{"How did they agree?": "by radio"})
             await confirm(handover, "Anna is ill")
             assert (await pushes.next()).content["kind"] == "change"
-            await expect(anna.question).to_contain_text("Give the goods of 2 jobs to Pau.")
+            await expect(anna.question).to_contain_text("Give Pau the goods for 2 jobs.")
             await expect(anna.alerts).to_contain_text("Your shift has ended")
             await expect(anna.alerts).not_to_contain_text("no longer on your route")
             await expect(recipient.locator("#facts")).to_contain_text("Pau")
@@ -289,7 +289,7 @@ async def test_employed_couriers_work_a_day_with_the_phone_in_the_pocket() -> No
             await confirm(form)
             await pau.tap(pau.button("Go offline"))
             await pau.all_sent()
-            await anna.page.get_by_text("Positions with a locked phone").click()
+            await anna.page.get_by_text("Background location").click()
             await expect(anna.page.get_by_text("Last used")).to_be_visible()
 
         await check_wages_and_cash(desk)

@@ -28,7 +28,7 @@ HERE = (42.5, 1.5)
 # At START it is 11:10 here, so the market's day lasts longer than the tests.
 TIME_ZONE = "Etc/GMT+4"
 NAMES = {"anna": "Anna Vidal", "jan": "Jan Roca", "marc": "Marc Serra", "pau": "Pau Riera"}
-TABS = ("Desk", "Month", "Reviews", "Zones", "Time travel", "Measures", "Policy")
+TABS = ("Desk", "Billing", "Reviews", "Zones", "History", "Dashboards", "Policy")
 FITS = "document.documentElement.scrollWidth <= innerWidth"
 _numbers = itertools.count(1)
 
@@ -177,14 +177,14 @@ async def test_a_drag_onto_a_courier_and_one_click_on_a_reason_assign_a_job(desk
     await desk.open(screen)
     await expect(job_row(screen, jobs["attention"], "attention")).to_be_visible()  # the rows no longer move
     await job_row(screen, job, "waiting").drag_to(courier_row(screen, far_courier.courier_id))
-    await screen.get_by_role("dialog").get_by_role("button", name="It is urgent").click()
+    await screen.get_by_role("dialog").get_by_role("button", name="It’s urgent").click()
     await expect(screen.locator("#toast")).to_have_text("Assign to a courier: done.")
     offer = await far_courier.offer()
     assert [offered.job_id for offered in offer.jobs] == [job.job_id]
     await far_courier.accept(offer.offer_id)
     await expect(courier_row(screen, far_courier.courier_id)).to_contain_text(f"#{job.number}")
     await job_row(screen, job, "en_route").click()
-    await expect(screen.locator("#timeline")).to_contain_text("It is urgent")
+    await expect(screen.locator("#timeline")).to_contain_text("It’s urgent")
 
 
 async def tab_to(page: Page, target: Locator) -> None:
@@ -222,7 +222,7 @@ async def test_the_keyboard_alone_finds_a_job_and_gives_it_to_a_candidate(desk, 
     await expect(candidate).to_be_focused()
 
     await keyboard.press("Enter")
-    await tab_to(screen, dialog.get_by_role("button", name="It is urgent"))
+    await tab_to(screen, dialog.get_by_role("button", name="It’s urgent"))
     await keyboard.press("Enter")
     await expect(dialog).to_be_hidden()
     await expect(screen.locator("#job-courier")).to_have_text(far_courier.courier_id)
@@ -259,16 +259,16 @@ async def test_one_click_says_why_a_courier_has_a_job_and_why_nobody_has_another
     dialog = screen.get_by_role("dialog")
     await desk.open(screen, f"?job={jobs['en_route'].job_id}")
     await screen.get_by_role("button", name="Why this courier?").click()
-    await expect(dialog).to_contain_text("Anna Vidal reads: ")
+    await expect(dialog).to_contain_text("Anna Vidal sees: ")
     await expect(dialog.locator("q")).to_contain_text(re.compile("^You were .* from the pickup"))
     await expect(dialog).to_contain_text(f"#{jobs['en_route'].number}")
-    await expect(dialog).to_contain_text("Cost of this pair")
+    await expect(dialog).to_contain_text("Match score, in seconds")
     await check_accessible(screen, "dialog")
     await screen.keyboard.press("Escape")
     await job_row(screen, jobs["waiting"]).click()
-    await screen.get_by_role("button", name="Why nobody?").click()
+    await screen.get_by_role("button", name="Why unassigned?").click()
     await expect(dialog).to_contain_text("No courier")
-    await expect(dialog.get_by_role("table", name="Couriers who could not take the job")).to_be_visible()
+    await expect(dialog.get_by_role("table", name="Couriers who couldn’t take the job")).to_be_visible()
     await check_accessible(screen, "dialog")
     await screen.keyboard.press("Escape")
     await act(screen, "Tracking link")

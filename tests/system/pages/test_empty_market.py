@@ -53,13 +53,16 @@ async def test_page_and_terminal_show_the_same_number_for_every_currency(demo: D
 async def test_an_error_on_a_page_has_no_path_of_a_field_and_no_minor_units(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me")
     shown = await seen.page.evaluate(
-        """async (error) => {
+        """async (violations) => {
           const { market } = await import("/assets/shared/money.js");
-          const { inPlainWords } = await import("/assets/shared/calls.js");
+          const { describeViolation } = await import("/assets/shared/calls.js");
           market.currency = { code: "USD", digits: 2 };
-          return inPlainWords(error);
+          return violations.map(describeViolation).join("; ");
         }""",
-        "the request has invalid fields: periods[0].part_minor_units: must be from 1 to 500; end_time: is required",
+        [
+            {"field": "periods[0].part_minor_units", "description": "must be from 1 to 500"},
+            {"field": "end_time", "description": "is required"},
+        ],
     )
     assert shown == "Amount: must be from $0.01 to $5.00; End time: is required"
 
@@ -103,10 +106,10 @@ async def test_the_page_of_an_empty_market_says_so_and_continues_after_a_restart
 ) -> None:
     page = seen.page
     await page.goto(f"{demo.url}/?tab=measures{demo.signed_in('operator', 'ann')}")
-    await expect(find_panel(page, "Take rate")).to_contain_text("No value yet")
+    await expect(find_panel(page, "Take rate")).to_contain_text("Not enough data yet")
     await page.locator("#tabs").get_by_role("link", name="Desk").click()
     await expect(page.get_by_text("No jobs yet.")).to_be_visible()
-    await expect(page.get_by_text("No courier is online.")).to_be_visible()
+    await expect(page.get_by_text("No couriers are online.")).to_be_visible()
     before = await sequence(page)
     await demo.process.stop()
     await expect(page.locator("#connection")).to_have_text("reconnecting…")
@@ -127,7 +130,7 @@ async def test_a_page_tells_the_end_of_a_demonstration_from_a_lost_server(seen: 
         await page.goto(f"{demo.url}/?tab=measures{demo.signed_in('operator', 'ann')}")
         await expect(page.locator("#connection")).to_have_text("live")
         await demo.process.stop()
-        await expect(page.get_by_role("dialog", name="Demonstration ended")).to_contain_text("make run")
+        await expect(page.get_by_role("dialog", name="Demo ended")).to_contain_text("make run")
         await expect(page.locator("#connection")).to_be_hidden()
         await expect(page.locator("#state.bad")).to_have_count(0)
 

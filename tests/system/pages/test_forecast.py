@@ -36,12 +36,12 @@ async def test_the_desk_shows_jobs_and_couriers_of_each_hour_after_a_week(desk: 
     async with await browser.new_context() as context:
         page = await context.new_page()
         await desk.open(page, "?tab=measures&board=gig-dispatch")
-        await expect(page.locator("#forecast-text")).to_contain_text("It appears here from")
+        await expect(page.locator("#forecast-text")).to_contain_text("It will be available from")
         await expect(page.locator("#forecast-chart")).to_be_hidden()
 
         await page.route("**/GetForecast", lambda route: route.fulfill(json=MessageToDict(week)))
         await page.reload()
-        await expect(page.locator("#forecast-text")).to_contain_text("90 % of jobs get a courier within 5 min")
+        await expect(page.locator("#forecast-text")).to_contain_text("assign 90% of jobs within 5 min")
         bars = await drawn(page, "forecast-chart")
         assert len(bars.sizes) == 2 * 168
         assert bars.inside

@@ -78,11 +78,11 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             waiting = await desk.job("eve", HERE)
             stuck = await desk.job("zoe", HERE, skills=["piano"])
             review = await desk.review("cy")
-            urgent_first = ["firing alert", "no contact", "long wait", "long wait", "review due"]
+            urgent_first = ["active alert", "no contact", "long wait", "long wait", "review due"]
             await expect(needs.locator(".badge")).to_have_text(urgent_first)
             await expect(needs).to_contain_text("clients wait for a courier")
             await expect(needs).not_to_contain_text(review)
-            await expect(needs.get_by_role("link", name="Act on all 2: long wait")).to_be_visible()
+            await expect(needs.get_by_role("link", name="Select all 2: long wait")).to_be_visible()
             await expect(state).to_have_class("badge bad")
 
             await job_row(page, aboard, "attention").click()
@@ -90,7 +90,7 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             await confirm(await act(page, "Cancel the job"), "the courier's phone is dead")
             await find_courier(page, "cy")
             await confirm(await act(page, "End the shift"), "the phone is dead")
-            await expect(state).to_have_text("2 jobs wait, and no courier is online")
+            await expect(state).to_have_text("2 jobs waiting, no couriers online")
 
             await find_courier(page, "bo")
             await confirm(await act(page, "Send a notice", Notice="Can you work for an hour?"), "no courier is online")
@@ -107,17 +107,17 @@ async def test_an_operator_resolves_a_bad_night_from_the_desk_alone(page: Page, 
             await bo.done(go_offline=courier_pb.GoOffline())
 
             await job_row(page, stuck, "attention").click()
-            await page.get_by_role("button", name="Why nobody?").click()
+            await page.get_by_role("button", name="Why unassigned?").click()
             await expect(page.get_by_role("dialog")).to_contain_text("No courier")
             await page.keyboard.press("Escape")
             await confirm(await act(page, "Cancel the job"), "no courier can carry a piano")
 
             await needs.get_by_role("link", name="review due").click()
-            await page.get_by_role("button", name="Claim it").click()
+            await page.get_by_role("button", name="Claim and view evidence").click()
             await page.get_by_label("Result").select_option(label="The account is in good standing")
             await page.get_by_label("Answer").fill("The courier's phone was dead, and nobody is at fault.")
             await page.get_by_role("button", name="Decide", exact=True).click()
-            await expect(page.locator("#review")).to_contain_text("Decided. cy can read your answer")
+            await expect(page.locator("#review")).to_contain_text("Decision saved. cy can now see your answer")
 
             # The alert ends with its cause.
             await expect(state).to_have_text("no problems")

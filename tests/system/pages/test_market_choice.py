@@ -59,7 +59,7 @@ async def test_the_desk_changes_the_market_by_keyboard_and_keeps_it_in_the_addre
     await expect(choice).to_have_value("lyon")
     await page.keyboard.press("ArrowDown")
     await expect(heading).to_have_text("paris")
-    await page.get_by_role("link", name="Measures").click()
+    await page.get_by_role("link", name="Dashboards").click()
     await expect(page).to_have_url(markets.address("/?market=paris&tab=measures"))
     await page.reload()
     await expect(heading).to_have_text("paris")
@@ -72,10 +72,10 @@ async def test_the_desk_changes_the_market_by_keyboard_and_keeps_it_in_the_addre
 async def test_an_address_with_an_unknown_market_asks_the_viewer_to_choose_one(markets: TwoMarkets, path: str) -> None:
     page = markets.page
     await page.goto(markets.address(f"{path}?market=nowhere"))
-    await expect(page.locator("#no-access")).to_contain_text("There is no market 'nowhere'.")
+    await expect(page.locator("#no-access")).to_contain_text("There’s no market called “nowhere”.")
     await expect(page).to_have_url(markets.address(f"{path}?market=nowhere"))
     await page.get_by_role("link", name="lyon").click()
-    await expect(page.locator("body")).to_contain_text("couriers online" if path == "/" else "Open the link of your")
+    await expect(page.locator("body")).to_contain_text("couriers online" if path == "/" else "Open your invitation")
     await expect(page).to_have_url(markets.address(f"{path}?market=lyon"))
 
 
@@ -90,7 +90,7 @@ async def test_the_workers_page_shows_the_work_in_the_chosen_market(markets: Two
     await expect(page.locator("#menu a")).to_have_attribute("href", "/courier?market=paris")
     await page.get_by_role("combobox", name="Market", exact=True).select_option("lyon")
     await expect(page).to_have_url(markets.address("/me?market=lyon"))
-    await expect(page.locator("#hours-text")).to_have_text("You were not online in this period.")
+    await expect(page.locator("#hours-text")).to_have_text("You weren’t online during this period.")
 
 
 @pytest.mark.parametrize(("role", "path"), [("courier", "/courier"), ("operator", "/")])
@@ -113,7 +113,7 @@ async def test_an_invitation_opens_its_market_once_and_the_page_tells_of_a_sign_
     await expect(page).to_have_url(markets.address(path))
     (device,) = (await gig("call", "AccessService/ListDevices", '{"person_id": "ivy"}'))["devices"]
     await gig("call", "AccessService/SignOut", json.dumps({"person_id": "ivy", "device_id": device["device_id"]}))
-    await expect(page.locator("#sign-in .error")).to_contain_text("Your session on this device was ended.")
+    await expect(page.locator("#sign-in .error")).to_contain_text("You were signed out on this device.")
     assert not await page.context.cookies()
     await page.goto("about:blank")
     await page.goto(link)

@@ -39,17 +39,17 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
 
         fare = await deliver(1)
         await desk.open(page)
-        await page.get_by_role("link", name="Month").click()
+        await page.get_by_role("link", name="Billing").click()
         await page.get_by_role("button", name="Boulangerie").click()
         await expect(page.get_by_role("dialog").get_by_role("row", name="#1 A-1")).to_contain_text(f"${fare / 100:.2f}")
 
         await page.get_by_role("button", name="Tariff").click()
-        await page.get_by_label("Own prices for rides").and_(page.get_by_role("checkbox")).check()
-        await page.get_by_role("group", name="Own prices for rides").get_by_label("Minimum").fill("20,5")
+        await page.get_by_label("Custom prices for rides").and_(page.get_by_role("checkbox")).check()
+        await page.get_by_role("group", name="Custom prices for rides").get_by_label("Minimum").fill("20,5")
         await page.get_by_role("dialog").get_by_label("Reason").fill("new contract")
         await check_accessible(page)
         await page.get_by_role("button", name="Save").click()
-        await expect(page.locator("#toast")).to_have_text("The tariff is saved.")
+        await expect(page.locator("#toast")).to_have_text("Tariff saved.")
         await page.get_by_label("Amount").fill("1.25")
         await page.get_by_role("button", name="Record a payment").click()
         row = page.locator("#month").get_by_role("row", name="Boulangerie")
@@ -59,7 +59,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         assert second >= 2050 > fare  # surge may come on top
         await page.get_by_role("button", name="Mark all as settled").click()
         await page.get_by_role("button", name="Confirm").click()
-        await expect(page.locator("#month").get_by_role("alert")).to_contain_text("An amount has changed")
+        await expect(page.locator("#month").get_by_role("alert")).to_contain_text("An amount changed")
         await expect(row.locator(".open")).to_have_text(f"${(fare - 125 + second) / 100:.2f}")
         await page.get_by_role("button", name="Mark all as settled").click()
         await page.get_by_role("button", name="Confirm").click()
@@ -79,7 +79,7 @@ async def test_a_month_is_read_exported_and_settled_as_it_is_shown(browser: Brow
         )
 
         await page.get_by_role("button", name="Previous month").click()
-        await expect(page.locator("#month")).to_contain_text("There are no amounts in this month.")
+        await expect(page.locator("#month")).to_contain_text("Nothing to show for this month.")
 
 
 async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser: Browser, tmp_path: Path) -> None:
@@ -105,10 +105,10 @@ async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser:
         await confirm(form)
         await expect(page.locator("#subject")).to_contain_text("owes $1.00")
 
-        await page.get_by_role("link", name="Month").click()
+        await page.get_by_role("link", name="Billing").click()
         await page.get_by_role("button", name="Net against pay").click()
         earned, held = (
-            page.get_by_role("table", name=title) for title in ("Couriers are owed", "Cash that couriers hold")
+            page.get_by_role("table", name=title) for title in ("Couriers are owed", "Cash held by couriers")
         )
         await expect(earned.locator("tbody .open")).to_have_text(f"${pay - 1:.2f}")
         await expect(held.locator(".badge")).to_contain_text("settled")
@@ -123,5 +123,5 @@ async def test_cash_is_handed_in_netted_and_reversed_apart_from_the_pay(browser:
 
         await open_signed_out(page, f"{desk.url}/me#token={desk.process.wallet.token('courier', 'bo')}")
         await expect(page.locator("#account")).to_have_text(
-            f"Pay: you are owed ${pay - 1:.2f}. You hold $34.00 in cash to hand in."
+            f"Pay: you are owed ${pay - 1:.2f}. You have $34.00 in cash to hand in."
         )

@@ -86,17 +86,17 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
     await visit.sign_in("client", "bakery")
     await visit.press("New order")
     await visit.choose("Pickup", "mill rd 99", "Mill Rd 99")
-    await page.get_by_label("Remember as the usual pickup").check()
-    await visit.press("Place the order")
+    await page.get_by_label("Save as default pickup").check()
+    await visit.press("Place order")
     await expect(page.get_by_role("combobox", name="Drop-off")).to_be_focused()
     await expect(page.locator(".order .pin")).to_have_count(1)
     await page.locator(".order canvas").click(position={"x": 330, "y": 330})
     await expect(page.get_by_role("combobox", name="Drop-off")).to_have_value(re.compile("Aldosa"))
     await page.get_by_label("Phone", exact=True).fill("+376 (0) 123-456")
-    await page.get_by_text("Contact and notes for the pickup").click()
+    await page.get_by_text("Pickup contact and notes").click()
     await page.get_by_label("Sender", exact=True).fill("Pau")
-    await page.get_by_label("Phone of the sender").fill("654 321")
-    await page.get_by_label("Notes for the pickup").fill("Back door")
+    await page.get_by_label("Sender’s phone").fill("654 321")
+    await page.get_by_label("Pickup notes").fill("Back door")
     await page.get_by_label("Goods").select_option(label="Express: ready and urgent")
     await page.get_by_text("Reference, load, cash and proof").click()
     await page.get_by_label("Cash to collect").fill("999999")
@@ -112,9 +112,9 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
         await route.abort()
 
     await page.route("**/PlaceJob", lose_response, times=1)
-    await visit.press("Place the order")
-    await expect(page.locator(".order")).to_contain_text("cannot be reached")
-    await visit.press("Place the order")
+    await visit.press("Place order")
+    await expect(page.locator(".order")).to_contain_text("Can’t reach the server")
+    await visit.press("Place order")
     await expect(page.get_by_label("Tracking link")).to_have_value(re.compile("/track"))
     (job,) = await visit.jobs("bakery")
     assert (job.stops[-1].collect_minor_units, job.stops[-1].details.phone) == (1250, "+376 (0) 123-456")
@@ -132,9 +132,9 @@ async def test_a_shop_places_an_order_once_despite_a_lost_response_and_cancels_i
     await visit.press(f"#{job.number}")
     await visit.press("Ready for pickup")
     await expect(page.get_by_role("dialog")).to_contain_text("Ready at")
-    await visit.press("Cancel the order")
-    await expect(page.get_by_role("dialog").last).to_contain_text("Cancelling now is free.")
-    await visit.press("Cancel the order")
+    await visit.press("Cancel order")
+    await expect(page.get_by_role("dialog").last).to_contain_text("You can cancel now for free.")
+    await visit.press("Cancel order")
     await expect(page.locator("#ended")).to_contain_text("cancelled")
 
 
@@ -145,14 +145,14 @@ async def test_the_dialog_says_when_a_job_can_no_longer_be_cancelled(visit: Visi
     job = (await visit.operator.call(PlaceJobRequest(client_id="late-shop", spec=spec))).job
     await visit.sign_in("client", "late-shop")
     await visit.press(f"#{job.number}")
-    await visit.press("Cancel the order")
+    await visit.press("Cancel order")
     dialog = page.get_by_role("dialog", name="Cancel job")
-    await expect(dialog).to_contain_text("Cancelling now is free.")
+    await expect(dialog).to_contain_text("You can cancel now for free.")
 
     await visit.operator.intervene("INTERVENTION_KIND_CANCEL_JOB", "closed", job_ids=[job.job_id])
-    await dialog.get_by_role("button", name="Cancel the order").click()
+    await dialog.get_by_role("button", name="Cancel order").click()
     await expect(dialog).to_contain_text("This job can no longer be cancelled.")
-    await expect(dialog.get_by_role("button", name="Cancel the order")).to_be_hidden()
+    await expect(dialog.get_by_role("button", name="Cancel order")).to_be_hidden()
 
 
 async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again(visit: Visit) -> None:
@@ -165,11 +165,11 @@ async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again
     await page.set_input_files("input[type=file]", file)
     await expect(page.get_by_role("dialog")).to_contain_text("3 with errors")
 
-    await visit.choose("Usual pickup", "hospital", "Hospital Vell")
-    await expect(page.get_by_role("row", name="Xyzzy")).to_contain_text("Adresse: This address is not on the map.")
-    await expect(page.get_by_role("dialog")).to_contain_text("are not imported: Couleur")
+    await visit.choose("Default pickup", "hospital", "Hospital Vell")
+    await expect(page.get_by_role("row", name="Xyzzy")).to_contain_text("Adresse: We couldn’t find this address.")
+    await expect(page.get_by_role("dialog")).to_contain_text("won’t be imported: Couleur")
 
-    await page.get_by_text("Say what each column is").click()
+    await page.get_by_text("Match your columns").click()
     await page.get_by_label("Dû").select_option("cash")
     await expect(page.get_by_role("row", name="1.25 kg")).to_contain_text("Cash to collect $4.50")
     await check_accessible(page)
@@ -194,7 +194,9 @@ async def test_a_shop_imports_a_file_chooses_an_address_and_sends_the_file_again
     assert {job.stops[-1].collect_minor_units for job in await visit.jobs("florist")} == {500, 0}
 
     await page.set_input_files("input[type=file]", file)
-    await expect(page.get_by_role("row", name="edited after its import").get_by_role("checkbox")).not_to_be_checked()
+    await expect(
+        page.get_by_role("row", name="edited after it was imported").get_by_role("checkbox")
+    ).not_to_be_checked()
 
     # The second column is for the bill, and the row of B is deleted.
     shorter = b"Ref;Billing address;Shipping address\nA;Xyzzy;Carrer Major 7"
@@ -270,7 +272,7 @@ async def test_a_shop_sees_its_delivery_advance_and_then_the_photo(visit: Visit)
 
     await expect(page.get_by_role("dialog")).to_contain_text("completed")
     await expect(page.get_by_role("img", name="Proof of delivery")).not_to_have_js_property("naturalWidth", 0)
-    await expect(page.get_by_role("button", name="Cancel the order")).to_have_count(0)
+    await expect(page.get_by_role("button", name="Cancel order")).to_have_count(0)
 
 
 async def test_choosing_an_earlier_recipient_fills_the_contact_and_another_address_clears_it(visit: Visit) -> None:
@@ -327,8 +329,8 @@ async def test_a_client_who_has_only_ordered_through_the_api_is_not_offered_as_n
     await visit.choose("Pickup", "cafe nur", "Cafè Núria")
     await visit.choose("Drop-off", "major 7a", "Carrer Major 7a")
     await expect(visit.page.locator(".price strong")).to_be_visible()
-    await visit.press("Place the order")
-    await expect(visit.page.get_by_role("dialog")).to_contain_text(re.compile(r"#\d+ is placed"))
+    await visit.press("Place order")
+    await expect(visit.page.get_by_role("dialog")).to_contain_text(re.compile(r"#\d+ placed"))
     assert len(await visit.jobs("app-user")) == 2
 
 
@@ -349,7 +351,7 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
 
     await visit.choose("Client", "Cafè Núria", "New client")
     await expect(page.get_by_role("combobox", name="Pickup")).to_have_value("")
-    await page.get_by_label("Phone of the new client").fill("123 456")
+    await page.get_by_label("New client’s phone").fill("123 456")
 
     await visit.choose("Pickup", "cafe nur", "Cafè Núria")
     await visit.choose("Drop-off", "major 7a", "Carrer Major 7a")
@@ -357,8 +359,8 @@ async def test_an_operator_takes_an_order_with_a_stop_from_a_new_client(visit: V
     await visit.choose("Stop", "major 5 aldosa", "Carrer Major 5")
     await expect(page.locator(".price strong")).to_be_visible()
 
-    await page.get_by_role("button", name="Place the order").dblclick()
-    await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"#\d+ is placed"))
+    await page.get_by_role("button", name="Place order").dblclick()
+    await expect(page.get_by_role("dialog")).to_contain_text(re.compile(r"#\d+ placed"))
 
     (profile,) = (await visit.operator.call(ListProfilesRequest(role="client", text="nuria"))).profiles
     (job,) = await visit.jobs(profile.person_id)
@@ -405,7 +407,7 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
     await visit.choose("Drop-off", "Carrer Major 5, Aldosa", "Carrer Major 5")
     await expect(page.locator(".price strong")).to_be_visible()
     await check_accessible(page)
-    await visit.press("Save the changes")
+    await visit.press("Save changes")
     await expect(page.locator("form.order")).to_be_hidden()
     wanted = to_job_spec(job)
     edited = to_job_spec(await visit.operator.job(job.job_id))
@@ -416,7 +418,7 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
     await visit.operator.intervene("INTERVENTION_KIND_CANCEL_JOB", "closed", job_ids=[job.job_id])
     await visit.press("Order again")
     await expect(page.locator(".price strong")).to_be_visible()
-    await visit.press("Place the order")
+    await visit.press("Place order")
     await expect(page.get_by_role("button", name="Another order")).to_be_visible()
     (again,) = (one for one in await visit.jobs(shop) if one.place_time.seconds and one.job_id != job.job_id)
     for name in ("pickup_after", "dropoff_before"):
@@ -427,23 +429,23 @@ async def test_an_edit_keeps_what_the_form_does_not_show_and_an_ended_job_is_ord
 async def test_a_shop_sets_tests_continues_and_removes_its_webhook(visit: Visit) -> None:
     page = visit.page
     await visit.sign_in("client", "web-shop")
-    await page.get_by_text("Your own program").click()
+    await page.get_by_text("API keys and webhooks").click()
     async with receiving(lambda _message: 410) as receiver:
         await page.get_by_label("Webhook URL").fill(receiver.url)
-        await visit.press("Save the webhook")
+        await visit.press("Save webhook")
         receiver.secret = await page.get_by_role("textbox", name="Signing secret").input_value()
         await visit.operator.call(PlaceJobRequest(client_id="web-shop", spec=delivery(BIXES, beside(BIXES, 0, 4))))
         await receiver.until_attempts(1)
         await visit.press("Send a test")
         await expect(page.get_by_text("responded with HTTP 410")).to_be_visible()
         await page.reload()
-        await page.get_by_text("Your own program").click()
-        await expect(page.get_by_text("Messages wait")).to_be_visible()
+        await page.get_by_text("API keys and webhooks").click()
+        await expect(page.get_by_text("Messages are on hold")).to_be_visible()
         await check_accessible(page)
         receiver.behaviour = accept
-        await visit.press("Save the webhook")
+        await visit.press("Save webhook")
         await receiver.until(1)
-    await visit.press("Remove the webhook")
+    await visit.press("Remove webhook")
     await expect(page.get_by_role("button", name="Send a test")).to_be_hidden()
 
 
@@ -457,11 +459,11 @@ async def test_the_desk_accepts_a_trip_that_leaves_the_map_at_an_agreed_price(vi
     await visit.press("New order")
     await visit.choose("Client", "Hill Farm", "Hill Farm")
     await visit.choose("Drop-off", "carrer major 7", "Carrer Major 7")
-    await expect(page.locator(".price")).to_contain_text("approximate: the trip leaves the map")
+    await expect(page.locator(".price")).to_contain_text("approximate (part of the trip is outside the map area)")
 
     await page.get_by_label("Agreed price").fill("45,50")
     await expect(page.locator(".price strong")).to_have_text("$45.50")
-    await visit.press("Place the order")
+    await visit.press("Place order")
     await expect(page.get_by_label("Tracking link")).to_be_visible()
     (job,) = await visit.jobs("farm")
     assert (job.fare.total.minor_units, job.trip_source) == (4550, job_pb.TRIP_SOURCE_OFF_MAP)

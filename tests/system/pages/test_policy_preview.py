@@ -31,10 +31,12 @@ async def test_a_pay_cut_is_previewed_at_the_desk_and_shown_to_the_courier(brows
         await page.get_by_role("link", name="Policy").click()
         changes = 'pays = [{ kind = "JOB_KIND_RIDE", base = 1200 }]\nmatching.weights.job_age = 2'
         await page.get_by_text("Advanced").click()
-        await page.get_by_label("Changes, in TOML").fill(changes)
+        await page.get_by_label("Changes (TOML)").fill(changes)
         await press(page, "Compare")
         await expect(page.get_by_role("row", name="Bo Lind")).to_contain_text("+$4.00", timeout=PREVIEW_MS)
-        await expect(page.locator(".policy-preview")).to_contain_text("cannot evaluate: matching.weights.job_age")
+        await expect(page.locator(".policy-preview")).to_contain_text(
+            "Not included in the preview: matching.weights.job_age"
+        )
 
         await press(page, "Edit pay")
         dialog = page.get_by_role("dialog")
@@ -50,7 +52,9 @@ async def test_a_pay_cut_is_previewed_at_the_desk_and_shown_to_the_courier(brows
         await sign_in(page, server, "courier", "bo")
         await press(page, "Menu")
         await page.get_by_role("link", name="My work and data").click()
-        await expect(page.locator("#change")).to_contain_text("paid $18.00 instead of $20.00", timeout=PREVIEW_MS)
+        await expect(page.locator("#change")).to_contain_text(
+            "$18.00 for your last 30 days of work, compared with $20.00", timeout=PREVIEW_MS
+        )
 
         announced = (await operator.policy()).announced.policy
         request = SetPolicyRequest(policy=announced, based_on=announced)

@@ -54,9 +54,14 @@ async def test_a_courier_reads_the_rules_and_above_all_else_what_will_change(
     change = screen.locator("#change")
     await expect(change.locator("h2")).to_have_text(re.compile(f"The rules change on .*{effective.day}.*20:30"))
     await expect(change.locator("h3, li")).to_have_text(
-        ["From then on", "You have 45 s to answer an offer.", "Only until then", "You have 1 h to answer an offer."]
+        [
+            "New rules",
+            "You have 45 s to respond to an offer.",
+            "Rules that will end",
+            "You have 1 h to respond to an offer.",
+        ]
     )
-    await change.get_by_text("All parameters that change").click()
+    await change.get_by_text("All changed settings").click()
     await expect(change.locator("tbody tr")).to_contain_text(["offers.time_to_answer"])
     assert await fits_a_phone(screen)
     await expect(change.locator("h2")).to_be_in_viewport()
@@ -88,11 +93,13 @@ async def test_a_representative_whom_the_desk_invites_lands_on_a_page_that_works
         statuses = []
         page.on("response", lambda response: statuses.append(response.status))
         await page.goto(link)
-        await expect(page.locator("#notice")).to_contain_text("You can contest a decision")
-        await expect(page.locator("#measures-text")).to_have_text("Not shown until ten couriers have completed a job.")
+        await expect(page.locator("#notice")).to_contain_text("to appeal a decision")
+        await expect(page.locator("#measures-text")).to_have_text(
+            "Metrics appear once ten couriers have completed a job."
+        )
         assert set(statuses) == {200}
         await page.goto(desk.url)
-        await expect(page.locator("#no-access").get_by_role("link", name="Policy and measures")).to_be_visible()
+        await expect(page.locator("#no-access").get_by_role("link", name="Policy and metrics")).to_be_visible()
 
 
 async def test_a_representative_and_a_courier_download_their_documents(desk: Desk, screen: Page) -> None:
@@ -115,7 +122,7 @@ async def test_a_representative_and_a_courier_download_their_documents(desk: Des
     await form.get_by_role("button").click()
     await expect(form.get_by_role("status")).to_contain_text("Preparing the document")
     await (await calls.get()).continue_()
-    await expect(form.get_by_role("alert")).to_contain_text("no records of these months")
+    await expect(form.get_by_role("alert")).to_contain_text("no records for these months")
     await form.get_by_label("First month").fill("2001-02")
     await form.get_by_label("Last month").fill("")
     report = await download("Download")

@@ -31,7 +31,7 @@ from tests.system.pages.phone import Phone, phone_with
 from tests.system.pages.test_courier_page import POLICY, TRIP_DEGREES, dollars
 
 CHANGED = "Past records have been changed"
-MISMATCH = "does not match its receipt"
+MISMATCH = "doesn’t match your receipt"
 
 
 async def gig(*arguments: object) -> Result:
@@ -232,13 +232,13 @@ async def test_a_page_warns_of_changed_tables_and_of_a_day_without_proofs(platfo
             await page.clock.set_system_time(START + timedelta(days))
             await page.reload()
             await expect(page.locator("#receipt")).to_contain_text("no valid receipt")
-            await expect(warnings.locator("h2")).to_have_text(["The records cannot be checked"] if days else [])
+            await expect(warnings.locator("h2")).to_have_text(["Records can’t be verified"] if days else [])
         await page.unroute_all()
 
         # The device keeps no receipt of these periods yet, and the server's new ones agree with its statements.
         moving = "UPDATE pay_line SET time = time {} interval '1 year' WHERE worker_id = 'di'"
         await run_sql(platform.databases.primary, moving.format("-"))
-        await page.locator("#period").select_option(label="a month")
+        await page.locator("#period").select_option(label="by month")
         await expect(warnings).to_contain_text(MISMATCH)
         assert "table pay_line has changed rows for 'di'" in (await platform.check()).stderr
         await run_sql(platform.databases.primary, moving.format("+"))
@@ -253,7 +253,7 @@ async def test_a_page_warns_of_changed_tables_and_of_a_day_without_proofs(platfo
             await expect(warnings.locator("h2")).to_have_count(1)
 
         await page.evaluate("import('/assets/shared/session.js').then(({ signOut }) => { signOut(); })")
-        await expect(page.get_by_text("Open the link of your invitation")).to_be_visible()
+        await expect(page.get_by_text("Open your invitation link")).to_be_visible()
         assert "receipts" not in await page.evaluate("caches.keys()")
 
 

@@ -48,7 +48,7 @@ async def test_a_restore_is_named_and_a_courier_whom_it_signs_out_can_prove_the_
         return str(json.loads(done.stdout)["link"])
 
     async with phone_with(browser, await invite("representative", "rita"), (10, 1)) as rita:
-        await rita.page.get_by_text("Check that the past stays unchanged").click()
+        await rita.page.get_by_text("Check records for tampering").click()
         await rita.page.get_by_role("button", name="Create a key").click()
         variable, _, *command = (await rita.page.get_by_label("Run this command").input_value()).split()
         await expect(rita.page.locator(".keys li")).to_have_count(1)

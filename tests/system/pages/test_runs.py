@@ -80,7 +80,7 @@ async def test_pinned_parcels_are_a_run_at_the_desk_and_on_the_phone(
     await expect(screen.locator("#selection")).to_contain_text("5 jobs")
     await screen.get_by_role("button", name="Reserve for a courier").click()
     form = screen.get_by_role("form", name="Reserve for a courier")
-    await expect(form).to_contain_text("does not fit into the run")
+    await expect(form).to_contain_text("doesn't fit the schedule")
     await confirm(form)
     reserved = rows.filter(has_text="reserved for bo")
     await expect(reserved).to_contain_text(["2 Mill", "3 Mill", "5 Mill", "6 Mill", "9 South"])
@@ -89,7 +89,7 @@ async def test_pinned_parcels_are_a_run_at_the_desk_and_on_the_phone(
 
     await screen.locator("[data-courier=bo] a").first.click()
     run = screen.locator("#subject section", has=screen.get_by_role("heading", name="Run tomorrow"))
-    await expect(run).to_contain_text("does not fit into the run")
+    await expect(run).to_contain_text("doesn't fit the schedule")
     await expect(run.locator(".plan li.done")).to_have_count(5)
     await expect(run.locator(".plan li").first).to_contain_text("Bookshop")
     await expect(screen.locator("#subject dl")).not_to_contain_text("confirmed")
@@ -122,7 +122,7 @@ async def test_an_operator_pins_a_series_and_its_client_does_not_learn_to_whom(d
     await series.get_by_role("button", name="Reserve for a courier").click()
     form = screen.get_by_role("form", name="Reserve for a courier")
     await form.get_by_role("combobox").select_option("cy")
-    await form.get_by_role("button", name="The courier asked for it").click()
+    await form.get_by_role("button", name="Requested by the courier").click()
     await expect(series).to_contain_text("reserved for cy")
 
     request = ListSeriesRequest(client_id="bakery")
@@ -130,5 +130,5 @@ async def test_an_operator_pins_a_series_and_its_client_does_not_learn_to_whom(d
     assert not seen.series[0].HasField("pin")
 
     await series.get_by_role("button", name="End the reservation").click()
-    await screen.get_by_role("button", name="The courier asked for it").click()
+    await screen.get_by_role("button", name="Requested by the courier").click()
     await expect(series).not_to_contain_text("reserved for")

@@ -92,12 +92,12 @@ async def choose_address(form: Locator, address: str) -> None:
 async def choose_on_phone(page: Page, choice: str, address: str) -> None:
     await check_accessible(page)
     await page.get_by_role("button", name=choice).tap()
-    if choice == "Deliver after all":  # it asks nothing
+    if choice == "Retry delivery":  # it asks nothing
         return
     dialog = page.get_by_role("dialog")
     if address:
         await choose_address(dialog, address)
-    if choice == "End without a return":
+    if choice == "End without return":
         await dialog.get_by_label("Where are the goods?").fill("in the depot")
     await check_accessible(page, "dialog")
     await dialog.get_by_role("button", name=choice).tap()
@@ -115,10 +115,10 @@ async def choose_at_desk(page: Page, choice: str, address: str) -> None:
 @pytest.mark.parametrize(
     ("choice", "address", "outcome"),
     [
-        ("Deliver after all", "", DELIVERED),
+        ("Retry delivery", "", DELIVERED),
         ("Correct the address and deliver", OTHER_LABEL, DELIVERED),
         ("Return the goods", OTHER_LABEL, RETURNED),
-        ("End without a return", "", job_pb.JOB_OUTCOME_FAILED),
+        ("End without return", "", job_pb.JOB_OUTCOME_FAILED),
     ],
 )
 async def test_each_choice_after_nobody_was_there_ends_the_job(
@@ -152,7 +152,7 @@ async def test_each_choice_after_nobody_was_there_ends_the_job(
             await screen.get_by_role("button", name="Mark as resolved").click()
             await confirm(screen.get_by_role("form", name="Mark as resolved"))
         await expect(row).to_contain_text(re.compile(f"#{trip.job.number}{DOOR_LABEL}.*failed"))
-        await expect(stops.last).to_contain_text("Return not served")
+        await expect(stops.last).to_contain_text("Return not completed")
         fare = trip.job.fare.total.minor_units / 100  # the door was reached, and the return was not driven
         await expect(screen.locator("#subject")).to_contain_text(f"fare${fare:.2f}")
 
@@ -172,28 +172,28 @@ async def test_a_courier_delivers_after_all_without_a_network(trip, knows_return
         await trip.miss()
     await phone.page.reload()
     await expect(phone.unsent).to_contain_text("No connection")
-    await choose_on_phone(phone.page, "Deliver after all", "")
-    await dialog.get_by_label("Name of the person who signs").fill("Marta Vila")
+    await choose_on_phone(phone.page, "Retry delivery", "")
+    await dialog.get_by_label("Signer’s name").fill("Marta Vila")
     await phone.tap(dialog.get_by_role("button", name="I have $12.50"))
     await expect(phone.page.get_by_text("Waiting for offers")).to_be_visible()
     await phone.regain_network()
     done = await trip.result()
     assert (done.outcome, done.fare.total) == (DELIVERED, trip.job.fare.total)
     assert [proof.stop for proof in done.proofs] == [done.stops[-1].stop_id]
-    await expect(phone.alerts).not_to_contain_text("refused")
+    await expect(phone.alerts).not_to_contain_text("was rejected")
 
 
 async def test_only_the_desk_offers_another_attempt_after_a_chosen_one_has_failed(desk, screen, trip) -> None:
     phone = trip.phone
     await trip.miss()
-    await choose_on_phone(phone.page, "Deliver after all", "")
+    await choose_on_phone(phone.page, "Retry delivery", "")
     await expect(phone.stop).to_contain_text("Second attempt")
     await trip.miss()
     await expect(phone.stop).to_contain_text("ReturnBakery")
     await expect(phone.page.get_by_text("To try this stop again, call an operator.")).to_be_visible()
     await expect(phone.page.get_by_role("button", name="deliver")).to_have_count(0)
     await desk.open(screen, f"?job={trip.job.job_id}")
-    await choose_at_desk(screen, "Deliver after all", "")
+    await choose_at_desk(screen, "Retry delivery", "")
     await expect(phone.stop).to_contain_text("Second attempt")
     await phone.do_next_stop()
     assert (await trip.result()).outcome == DELIVERED
@@ -221,7 +221,7 @@ async def test_a_handover_is_named_by_the_nearest_address_or_in_words(desk, scre
     assert (await trip.result()).outcome == DELIVERED
 
 
-@pytest.mark.parametrize("problem", ["The goods are refused", "I cannot finish this job"])
+@pytest.mark.parametrize("problem", ["Delivery refused", "I can’t finish this job"])
 async def test_goods_that_are_not_delivered_return_and_the_desk_lists_them(desk, screen, trip, problem) -> None:
     phone = trip.phone
     dialog = phone.page.get_by_role("dialog")

@@ -82,7 +82,7 @@ async def test_the_desk_edits_the_wage_and_does_not_undo_another_desk(window: Pa
     await sign_in(window, calm, "operator", "dora")
     await window.get_by_role("link", name="Policy").click()
     await press(window, "Edit wage")
-    await window.get_by_label("Gross wage for an hour").fill("16,50")
+    await window.get_by_label("Gross hourly wage").fill("16,50")
     async with AsyncOperatorClient(calm.target, "olu", calm.wallet.token("operator", "olu")) as operator:
         policy = (await operator.policy()).policy
         policy.employment.hourly_wage = 1500
@@ -92,8 +92,8 @@ async def test_the_desk_edits_the_wage_and_does_not_undo_another_desk(window: Pa
 
         await press(window, "Cancel")
         await press(window, "Edit wage")
-        await expect(window.get_by_label("Gross wage for an hour")).to_have_value("15.00")
-        await window.get_by_label("Gross wage for an hour").fill("0")
+        await expect(window.get_by_label("Gross hourly wage")).to_have_value("15.00")
+        await window.get_by_label("Gross hourly wage").fill("0")
         await press(window, "Save")
         await expect(window.locator("#toast")).to_contain_text("Published")
         assert (await operator.policy()).policy.employment.hourly_wage == 0
@@ -110,7 +110,7 @@ async def test_the_desk_keeps_each_tariff_of_a_kind_with_its_hours_and_flat_pric
         await sign_in(window, calm, "operator", "dora")
         await window.get_by_role("link", name="Policy").wait_for()
         await window.evaluate("import('/assets/month/tariff.js').then((page) => page.openTariff('hotel'))")
-        await window.get_by_role("group", name="Own prices for rides · night").get_by_label("Per job").fill("9.50")
+        await window.get_by_role("group", name="Custom prices for rides · night").get_by_label("Per job").fill("9.50")
         await expect(window.get_by_role("row", name="flat price from anywhere to hills")).to_contain_text("$20.00")
         await window.get_by_role("dialog").get_by_label("Reason").fill("new contract")
         await press(window, "Save")
@@ -132,13 +132,13 @@ async def test_a_repeated_order_is_skipped_changed_and_ended(window: Page, calm:
         await window.get_by_text("Repeat", exact=True).click()
         for box in await window.get_by_role("group", name="Weekdays").get_by_role("checkbox").all():
             await box.check()
-        await press(window, "Save the recurring order")
+        await press(window, "Save recurring order")
         await expect(window.get_by_label("Pickup from")).to_be_focused()
         await window.get_by_label("Pickup from").fill(f"{first:%H:%M}")
         await window.get_by_label("Day", exact=True).fill(f"{first:%F}")
         await window.get_by_label("Last day").fill(f"{first + timedelta(days=30):%F}")
         await check_accessible(window)
-        await press(window, "Save the recurring order")
+        await press(window, "Save recurring order")
         await expect(window.locator("#open li")).to_have_count(1)
         await window.keyboard.press("Escape")
         if role == "operator":
@@ -147,7 +147,7 @@ async def test_a_repeated_order_is_skipped_changed_and_ended(window: Page, calm:
 
         await press(window, "Recurring orders")
         days = window.locator(".series li")
-        await expect(days.first).to_contain_text("job placed")
+        await expect(days.first).to_contain_text("job booked")
         for text in ("Restore", "Skip", "Restore"):
             await days.nth(2).get_by_role("button").click()
             await expect(days.nth(2).get_by_role("button")).to_have_text(text)
@@ -159,12 +159,12 @@ async def test_a_repeated_order_is_skipped_changed_and_ended(window: Page, calm:
             await expect(days.first).to_contain_text("skipped")
         await press(window, "Edit")
         await window.get_by_label("Reference", exact=True).fill("rolls")
-        await press(window, "Save the recurring order")
+        await press(window, "Save recurring order")
         await expect(window.locator(".series")).to_contain_text("rolls")
         await expect(days.nth(2)).to_contain_text("skipped")
         await press(window, "End it")
         question = window.get_by_role("dialog", name="End this recurring order?")
-        await question.get_by_role("button", name="End it" if role == "client" else "cancel placed jobs").click()
+        await question.get_by_role("button", name="End it" if role == "client" else "cancel booked jobs").click()
         await expect(window.get_by_text("No recurring orders")).to_be_visible()
         assert [job.state async for job in shop.jobs() if job.number] == [job_pb.JOB_STATE_CANCELLED] * 2
 
@@ -184,7 +184,7 @@ async def test_an_order_repeats_at_a_time_that_has_passed_today(window: Page, ca
     await press(window, "Order again")
     await window.get_by_text("Repeat", exact=True).click()
     await window.get_by_role("checkbox", name="Mon").check()
-    await press(window, "Save the recurring order")
+    await press(window, "Save recurring order")
     await window.get_by_label("Pickup from").fill("00:00")
-    await press(window, "Save the recurring order")
-    await expect(window.locator("#toast")).to_have_text("The recurring order is saved.")
+    await press(window, "Save recurring order")
+    await expect(window.locator("#toast")).to_have_text("Recurring order saved.")

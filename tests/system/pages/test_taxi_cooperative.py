@@ -113,7 +113,7 @@ class Evening:
         await shown.wait_for()
         quoted = await shown.inner_text()
         async with self.orders.expect_response("**/PlaceJob") as placed:
-            await press(self.orders, "Place the order")
+            await press(self.orders, "Place order")
         job = (await (await placed.value).json())["job"]
         assert quoted == euros(price(tariff, metres_of(job)))
         link = await self.orders.get_by_label("Tracking link").first.input_value()
@@ -164,15 +164,15 @@ def metres_of(job: dict) -> int:
 async def ride_now_for_cash(evening: Evening) -> int:
     """Like the other rides, it returns its distance in metres."""
     await evening.fill_in(HOME, SQUARE)
-    await evening.orders.get_by_label("Persons").fill("2")
+    await evening.orders.get_by_label("People").fill("2")
     metres = metres_of(await evening.place(DAY))
     fare = price(DAY, metres)
     await evening.accept(euros(price(PAY, metres)), "2 people", "Alder Street")
-    await evening.link_shows("Picks you up in about", HOME, "Bo", "K 4711", OFFICE)
+    await evening.link_shows("Pickup in about", HOME, "Bo", "K 4711", OFFICE)
     await expect(evening.link.get_by_role("heading", level=1)).to_have_text("Valley Cabs #1")
     await evening.drive(HOME, 3)
     await evening.report("Arrived")
-    await evening.link_shows("Waiting is free until then")
+    await evening.link_shows("Free waiting time ends")
     await evening.carry(SQUARE)
     await evening.report("Arrived")
 
@@ -183,7 +183,7 @@ async def ride_now_for_cash(evening: Evening) -> int:
     await expect(dialog).to_contain_text(f"Your tip: {euros(CASH - fare)}")
     await evening.driver.tap(dialog.locator("button.primary"))
     await evening.driver.all_sent()
-    await evening.link_shows("The ride has ended", f"Tip{euros(CASH - fare)}", f"Total{euros(CASH)}")
+    await evening.link_shows("Your ride is complete", f"Tip{euros(CASH - fare)}", f"Total{euros(CASH)}")
     return metres
 
 
@@ -194,7 +194,7 @@ async def ride_to_appointment(evening: Evening) -> int:
     await evening.orders.get_by_label("When").select_option("dropoffBefore")
     await evening.orders.get_by_label("Arrive by", exact=True).fill("22:00")
     job = await evening.place(DAY)
-    await evening.link_shows("Your ride is booked", "Planned pickup time")
+    await evening.link_shows("Your ride is booked", "Scheduled pickup time")
 
     due = datetime.fromisoformat(await evening.orders.evaluate(_DUE_PICKUP, job))
     await evening.drive(SQUARE, (due - evening.now) // timedelta(minutes=1))
@@ -205,7 +205,7 @@ async def ride_to_appointment(evening: Evening) -> int:
     await evening.report("Arrived")
     await evening.report("Dropped off")
     assert evening.now <= START.replace(hour=22, minute=0)
-    await evening.link_shows("The ride has ended")
+    await evening.link_shows("Your ride is complete")
     return metres_of(job)
 
 
@@ -229,19 +229,19 @@ async def wait_in_vain(evening: Evening) -> None:
     job = await evening.place(NIGHT)
     await show(evening.orders)
     await evening.orders.locator("#open").get_by_role("button", name=f"#{job['number']}").click()
-    await press(evening.orders, "Cancel the order")
+    await press(evening.orders, "Cancel order")
     cancellation = evening.orders.get_by_role("dialog", name="Cancel job")
-    await expect(cancellation).to_contain_text("Cancelling now is free.")
+    await expect(cancellation).to_contain_text("You can cancel now for free.")
     await evening.accept("1 person")
     await evening.report("Arrived")
     await evening.drive(HOME, 6)
-    await press(cancellation, "Cancel the order")
+    await press(cancellation, "Cancel order")
     await expect(cancellation).to_contain_text(f"Cancelling now costs {euros(NO_SHOW_FEE)}.")
     await press(cancellation, "Keep it")
     driver = evening.driver
-    await expect(driver.stop).to_contain_text("You can report that nobody came.")
+    await expect(driver.stop).to_contain_text("You can now report a no-show.")
     await driver.button("Problem").tap()
-    await driver.page.get_by_label("Nobody came").check()
+    await driver.page.get_by_label("No-show").check()
     await driver.tap(driver.page.get_by_role("button", name="Report", exact=True))
     await driver.all_sent()
     await evening.link_shows("This ride was cancelled")
@@ -260,11 +260,11 @@ async def get_out_early(evening: Evening, metres_to_square: int) -> None:
     fare = euros(price(NIGHT, metres_to_square))
     await press(driver.stop, "End here")
     await driver.tap(dialog.locator("button.primary"))
-    await expect(dialog).to_contain_text(f"{fare} goes on the rider's account")
+    await expect(dialog).to_contain_text(f"{fare} will be charged to the rider’s account")
     await driver.tap(dialog.get_by_role("button", name="Dropped off"))
     await driver.all_sent()
     await expect(await evening.open_bill(job)).to_contain_text(f"Total{fare}")
-    await expect(evening.orders.get_by_role("button", name="Contest the fare")).to_be_visible()
+    await expect(evening.orders.get_by_role("button", name="Appeal the fare")).to_be_visible()
 
 
 async def settle_month(desk: Page, folder: MarketFolder, rides: list[tuple[tuple[int, int], int]]) -> None:
@@ -272,7 +272,7 @@ async def settle_month(desk: Page, folder: MarketFolder, rides: list[tuple[tuple
     fares = [price(tariff, metres) for tariff, metres in rides]
     pay = sum(price(PAY, metres) for _, metres in rides)
     tip = CASH - fares[0]
-    await desk.get_by_role("link", name="Month").click()
+    await desk.get_by_role("link", name="Billing").click()
     people = await exported(desk, "Summary (CSV)")
     jobs = await exported(desk, "Job by job (CSV)")
 

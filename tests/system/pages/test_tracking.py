@@ -60,11 +60,11 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         await expect(page.get_by_role("heading", level=1)).to_have_text("Your order #1")
         await expect(page.locator("#facts")).to_contain_text("The Bakery")
         await expect(page.locator("#headline")).to_have_text("Finding a courier")
-        await expect(page.locator("#range")).to_have_text("No courier is online")
+        await expect(page.locator("#range")).to_have_text("No couriers are online")
         await operator.call(
             ReportReadyRequest(job_id=job.job_id, ready_time={"seconds": job.place_time.seconds + 1800})
         )
-        await expect(page.locator("#headline")).to_contain_text("Your order is expected to be ready at about")
+        await expect(page.locator("#headline")).to_contain_text("Your order should be ready around")
         await operator.call(ReportReadyRequest(job_id=job.job_id))
 
         bo = CourierClient(courier_rpc.CourierServiceStub(channel), "bo")
@@ -73,7 +73,7 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
         await bo.report(job.job_id, "PICKED_UP")
         await expect(page.locator("#headline")).to_have_text("Your order is on its way")
         await expect(page.locator("#facts")).to_contain_text("Bo")
-        await expect(page.locator("#range")).to_contain_text("Arrives in about")
+        await expect(page.locator("#range")).to_contain_text("Arriving in about")
         await check_accessible(page)
         code = (await page.locator("#code strong").inner_text()).replace(" ", "")
         await bo.done(progress={"job_id": job.job_id, "step": "PROGRESS_STEP_COMPLETED", "code": code})
@@ -92,7 +92,7 @@ async def test_a_recipient_follows_a_delivery_gives_the_code_and_rates_it(browse
             response = await phone.request.get(base + path, headers={"Authorization": f"Bearer {secret}"})
             assert response.status == 401
         await page.goto(link[:-1])
-        await expect(page.get_by_role("heading", level=2)).to_have_text("This link has expired or is not complete")
+        await expect(page.get_by_role("heading", level=2)).to_have_text("This link has expired or is incomplete")
         assert errors == []
 
 
@@ -128,16 +128,16 @@ async def test_a_rider_orders_a_car_finds_it_and_tips_rates_and_contests(browser
         for name, position in (("From", "1.03, 1.0"), ("To", "1.2, 1.0")):
             await orders.get_by_role("combobox", name=name, exact=True).fill(position)
             await orders.get_by_role("option", name=position).click()
-        await orders.get_by_label("When").select_option(label="Arrive by a time")
-        await orders.get_by_role("button", name="Place the order").click()
+        await orders.get_by_label("When").select_option(label="Set arrival time")
+        await orders.get_by_role("button", name="Place order").click()
         await expect(orders.get_by_label("Arrive by", exact=True)).to_have_accessible_description("Enter a time.")
         await orders.get_by_label("When").select_option(label="Now")
-        await orders.get_by_label("Persons").fill("2")
+        await orders.get_by_label("People").fill("2")
         await orders.get_by_label("Payment").select_option(label="On account")
         await expect(orders.locator(".price strong")).to_be_visible()
         await expect(dialog.locator(".entries > .stack")).not_to_contain_text(FOR_GOODS)
         await check_accessible(orders)
-        await orders.get_by_role("button", name="Place the order").click()
+        await orders.get_by_role("button", name="Place order").click()
         link = await phone.new_page()
         await link.goto(await orders.get_by_label("Tracking link").input_value())
         await expect(link.locator("#headline")).to_have_text("Finding a driver")
@@ -148,25 +148,25 @@ async def test_a_rider_orders_a_car_finds_it_and_tips_rates_and_contests(browser
         await bo.online((1.03, 1.0))  # at the pickup, so that GPS confirms the arrival
         await bo.accept((await bo.offer()).offer_id)
         await link.reload()
-        await expect(link.locator("#range")).to_have_text("Picks you up any moment")
+        await expect(link.locator("#range")).to_have_text("Arriving now")
         await expect(link.locator("#facts")).to_contain_text("K 4711")
         await expect(link.get_by_role("link", name="+376 300 001")).to_have_attribute("href", "tel:+376300001")
         await orders.get_by_role("button", name="Done").click()
-        await orders.get_by_role("button", name="pickup about").click()
+        await orders.get_by_role("button", name="pickup around").click()
         await expect(dialog).to_contain_text("K 4711")
         await expect(dialog).not_to_contain_text(FOR_GOODS)
 
         await bo.report(job.job_id, "ARRIVED")
         await link.reload()
-        await expect(link.locator("#range")).to_have_text("Waiting is free until then")
+        await expect(link.locator("#range")).to_have_text("Free waiting time ends")
         await check_accessible(link)
         await bo.report(job.job_id, "PICKED_UP")
         await bo.report(job.job_id, "COMPLETED")
         bo.cut()
 
-        await orders.get_by_role("button", name="Give a tip").click()
+        await orders.get_by_role("button", name="Add a tip").click()
         await orders.get_by_label("Tip (USD)").fill("1.50")
-        await orders.get_by_role("button", name="Send the tip").click()
+        await orders.get_by_role("button", name="Send tip").click()
         await expect(orders.get_by_role("row", name="Tip")).to_contain_text("$1.50")
         await link.reload()
         await expect(link.get_by_role("row", name="Tip")).to_contain_text("$1.50")
@@ -177,10 +177,10 @@ async def test_a_rider_orders_a_car_finds_it_and_tips_rates_and_contests(browser
         await orders.get_by_role("radio", name="4 stars").check()
         await orders.get_by_role("button", name="Send rating").click()
         await expect(orders.locator("#toast")).to_have_text("Thank you for your rating.")
-        await orders.get_by_role("button", name="Contest the fare").click()
-        await orders.get_by_label("What is wrong with it?").fill("We took a detour.")
-        await orders.get_by_role("button", name="Contest this decision").click()
-        await expect(orders.locator("#contested")).to_contain_text("A human will answer by")
+        await orders.get_by_role("button", name="Appeal the fare").click()
+        await orders.get_by_label("Why do you disagree?").fill("We took a detour.")
+        await orders.get_by_role("button", name="Appeal this decision").click()
+        await expect(orders.locator("#contested")).to_contain_text("A reviewer will reply by")
         assert errors == []
 
 
@@ -212,11 +212,15 @@ async def test_a_rider_sees_that_the_position_is_stale_and_the_desk_replaces_the
 
         clock.not_before(START_US + 150 * SECOND)
         await link.goto(printed.stdout.strip())
-        await expect(link.locator("#range")).to_have_text("No live location right now. This is the last estimate.")
+        await expect(link.locator("#range")).to_have_text(
+            "Live location is unavailable, so this time may be out of date."
+        )
 
         clock.not_before(START_US + 1200 * SECOND)
         await link.reload()
-        await expect(link.locator("#range")).to_have_text("No live location right now, so we cannot give a time.")
+        await expect(link.locator("#range")).to_have_text(
+            "Live location is unavailable, so we can’t estimate an arrival time."
+        )
 
         cy = CourierClient(courier_rpc.CourierServiceStub(channel), "cy")
         await cy.online(AT)

@@ -58,7 +58,7 @@ async def test_an_operator_draws_a_zone_checks_and_publishes_it_and_goes_back(de
     await expect(page.locator("#zones-result")).to_have_text(re.compile("Published as version"))
     assert "harbour" in {zone["name"] for zone in await shown(page, "zones", 3)}
 
-    await page.get_by_role("button", name="Load the version before").click()
+    await page.get_by_role("button", name="Load previous version").click()
     await expect(page.locator("#zone option")).to_have_count(2)
     await expect(page.locator("#zones-version")).to_contain_text("You are editing version")
 
@@ -77,7 +77,7 @@ async def test_wrong_corners_are_refused_with_their_line_and_small_faults_are_re
     await expect(page.locator("#zone option")).to_have_count(2)
     await page.locator("#zone-corners").fill("50, 8\nhere")
     await page.locator("#zone-corners").blur()
-    await expect(page.locator("#zones-error")).to_have_text(re.compile("^Line 2 of the corners must have a latitude"))
+    await expect(page.locator("#zones-error")).to_have_text(re.compile("^Line 2 needs a latitude"))
     # The outline crosses itself in a tiny loop.
     await page.locator("#zone-corners").fill("50, 8\n50, 8.1\n50.1001, 8.1\n50.1, 8.1001\n50.1, 8")
     await page.locator("#zone-corners").blur()

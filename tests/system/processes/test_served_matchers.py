@@ -92,12 +92,12 @@ async def test_the_matcher_of_the_policy_chooses_and_every_explanation_names_it(
         (decision,) = (
             one for one in await listed(transparency, courier_id) if one.kind == transparency_pb.DECISION_KIND_OFFER
         )
-        assert "The operator's own algorithm mine:farthest chose" in decision.sentence
+        assert "The operator's custom algorithm (mine:farthest) chose" in decision.sentence
     request = transparency_pb.ExplainNoOfferRequest(courier_id="near-10", job_id=job_id)
     why = await transparency.ExplainNoOffer(request, metadata=caller("courier", "near-10"), timeout=60)
     (lost,) = (one for one in why.rounds if one.round_sequence == offer.round_sequence)
     assert lost.verified
-    assert lost.sentence == "The operator's own algorithm mine:farthest chose another courier."
+    assert lost.sentence == "The operator's custom algorithm (mine:farthest) chose another courier."
 
 
 @pytest.mark.parametrize(

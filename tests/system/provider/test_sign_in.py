@@ -121,9 +121,9 @@ async def test_people_sign_in_and_out_across_an_outage_and_a_new_key(folder: Pat
         async with running_provider(folder, port, pages, "new"):
             await page.goto(pages)
             await sign_in(page, "bo")
-            await page.get_by_text("This page is not for your role.").wait_for()
+            await page.get_by_text("You don’t have access to this page.").wait_for()
             await page.get_by_role("button", name="Menu").click()
             await page.get_by_role("button", name="Sign out").click()
             await page.get_by_role("button", name="Yes, sign me out").click()
             await sign_in(page, "guest")
-            await page.get_by_text("Your account has no role here").wait_for()
+            await page.get_by_text("Your account doesn't have access yet").wait_for()

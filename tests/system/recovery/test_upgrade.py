@@ -341,7 +341,7 @@ async def test_rounds_under_the_adaptive_radius_are_reported_as_not_recomputable
     directory: Directory, recovered: MarketHarness
 ) -> None:
     job_ids = directory.expected["job_ids"]
-    assert why(recovered, "di", job_ids["refunded"]).sentence == "You were not available: you were offline."
+    assert why(recovered, "di", job_ids["refunded"]).sentence == "You weren't available because you were offline."
 
     reruns = rerun_rounds(recovered, "di", job_ids["beyond the radius"]).rounds
     assert [(rerun.verified, rerun.sentence, rerun.gate) for rerun in reruns] == [(False, NOT_RECOMPUTABLE, 0)] * 3

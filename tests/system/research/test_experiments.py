@@ -197,7 +197,7 @@ def test_the_report_is_one_file_without_external_resources(done) -> None:
         "Completed jobs",
         "Service rate",
         "Hourly earnings, online: all couriers",
-        "Reversal rate: open contests",
+        "Reversal rate: open appeals",
     ):
         assert name in body
 

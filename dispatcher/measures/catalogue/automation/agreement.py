@@ -62,7 +62,7 @@ class SecondOpinions:
     family=Family.AUTOMATION,
     name="Reviewer agreement",
     unit=Unit.NUMBER,
-    parts={"all": "Cohen's kappa (0 is chance, 1 is full agreement)"},
+    parts={"all": "Cohen's kappa, from 0 (chance) to 1 (full agreement)"},
     formula="(observed agreement minus chance agreement) divided by (1 minus chance agreement)",
     source="Cohen, A Coefficient of Agreement for Nominal Scales, 1960",
     accumulator=SecondOpinions,

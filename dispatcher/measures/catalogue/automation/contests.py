@@ -91,7 +91,7 @@ class Contests:
     unit=Unit.SHARE,
     parts={
         "rate": "overturned",
-        "pending": Part("open contests", Unit.COUNT),
+        "pending": Part("open appeals", Unit.COUNT),
         "answer s (mean)": Part("mean response time", Unit.SECONDS),
     },
     formula="overturned decisions divided by decided contests",

@@ -55,7 +55,7 @@ def _read_log_age_s(reading: Reading) -> float:
         "points a job": "location updates per job",
         "events a job": "events per job",
         "points' mean age": Part("mean age of location data", Unit.SECONDS),
-        "oldest": Part("age of the first event", Unit.SECONDS),
+        "oldest": Part("age of the oldest event", Unit.SECONDS),
     },
     formula="location updates per completed job; events per completed job; mean age of location data; age of the "
     "first event",

@@ -28,6 +28,8 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 
 KINDS = ("offer", "price", "surge", "score", "standing", "exclusion", "contest", "flag", "intervention", "change")
 DECIDERS = ("rule", "solver", "human")
+KIND_LABELS = label_plainly(*KINDS) | {"standing": "account status", "contest": "appeal"}
+DECIDER_LABELS = {"rule": "by rule", "solver": "by algorithm", "human": "manual"}
 
 
 # --- Checks for complete explanations
@@ -192,7 +194,7 @@ class Decisions:
     family=Family.AUTOMATION,
     name="Decisions",
     unit=Unit.COUNT,
-    parts={f"{kind}/{decider}": f"{kind}, by a {decider}" for kind in KINDS for decider in ("rule", "solver", "human")},
+    parts={f"{kind}/{by}": f"{KIND_LABELS[kind]} ({DECIDER_LABELS[by]})" for kind in KINDS for by in DECIDERS},
     formula="number of decisions, by kind and decision maker",
     source="Directive (EU) 2024/2831, articles 9 to 11",
     accumulator=Decisions,
@@ -223,7 +225,7 @@ def decisions(reading: Reading) -> Value:
     family=Family.AUTOMATION,
     name="Automation rate",
     unit=Unit.SHARE,
-    parts=label_plainly(*KINDS),
+    parts=KIND_LABELS,
     formula="decisions made by a rule or the solver divided by all decisions, for each kind",
     source="Casilli, En attendant les robots (2019), on Facebook's M, which never handled more than 30 % of requests "
     "unaided",

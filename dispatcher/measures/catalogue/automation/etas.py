@@ -86,10 +86,10 @@ def _read_absolute_errors(reading: Reading) -> Samples:
     name="ETA error",
     unit=Unit.SECONDS,
     parts={
-        "pickup mean error s": "mean error at pickup",
+        "pickup mean error s": "mean ETA error at pickup",
         "pickup bias s": "mean delay at pickup",
         "pickup within 2 min": Part("pickups within 2 min", Unit.SHARE),
-        "dropoff mean error s": "mean error at drop-off",
+        "dropoff mean error s": "mean ETA error at drop-off",
         "dropoff bias s": "mean delay at drop-off",
         "dropoff within 2 min": Part("drop-offs within 2 min", Unit.SHARE),
     },
@@ -151,9 +151,9 @@ class Promises:
     name="On-time rate",
     unit=Unit.SHARE,
     parts={
-        "hit rate": "promises kept",
-        "published rate": "expected to be kept",
-        "jobs": Part("jobs with a promise", Unit.COUNT),
+        "hit rate": "completed on time",
+        "published rate": "predicted on-time rate",
+        "jobs": Part("jobs with a promised time", Unit.COUNT),
     },
     formula="jobs completed by the promised time divided by completed jobs with a promise from the market; mean "
     "published probability",

@@ -71,8 +71,8 @@ class Nudges:
     parts={
         "sent": "sent",
         "followed share": Part("followed", Unit.SHARE),
-        "earned after, followed": Part("earned within 30 min of following a nudge", Unit.MONEY),
-        "earned after, not_followed": Part("earned within 30 min of ignoring a nudge", Unit.MONEY),
+        "earned after, followed": Part("earnings in the 30 min after following a nudge", Unit.MONEY),
+        "earned after, not_followed": Part("earnings in the 30 min after ignoring a nudge", Unit.MONEY),
     },
     formula="nudges sent; nudges followed divided by nudges either followed or ignored; mean earnings over the next "
     "30 minutes, by outcome",

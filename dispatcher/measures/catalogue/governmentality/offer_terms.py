@@ -45,7 +45,7 @@ class AnswerTimes:
         "given p50": "median time allowed",
         "used mean": "mean time taken",
         "used p50": "median time taken",
-        "used p90": "9 in 10 take at most",
+        "used p90": "time taken, 90th percentile",
     },
     formula="distributions of the time allowed and, for accepted or declined offers, the time taken",
     source="Rosenblat and Stark 2016; Colorado C.R.S. 8-4-126: 60 s for deliveries",

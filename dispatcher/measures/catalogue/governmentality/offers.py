@@ -32,7 +32,7 @@ def _read_courier_offers(courier: CourierRecord, _records: Records) -> Values:
     family=Family.GOVERNMENTALITY,
     name="Offers",
     unit=Unit.COUNT,
-    parts=label_plainly(*OUTCOMES),
+    parts=label_plainly(*OUTCOMES) | {"taken": "taken by another courier"},
     formula="number of offers, by outcome",
     source=f"{KELLOGG}: restricting and recommending",
     metrics=(
@@ -72,7 +72,7 @@ def _read_courier_frequency(courier: CourierRecord, _records: Records) -> Values
     family=Family.GOVERNMENTALITY,
     name="Offer frequency",
     unit=Unit.COUNT,
-    parts={"offers an hour": "offers per hour", "share with an offer": Part("time with an open offer", Unit.SHARE)},
+    parts={"offers an hour": "offers per hour", "share with an offer": Part("time with an offer pending", Unit.SHARE)},
     formula="offers divided by online hours; time with an open offer divided by online time",
     source=KELLOGG,
     courier_values=_read_courier_frequency,

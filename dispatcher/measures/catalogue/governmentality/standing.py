@@ -69,7 +69,13 @@ def count_accounts(reading: Reading) -> dict[str, float]:
     family=Family.GOVERNMENTALITY,
     name="Standing",
     unit=Unit.COUNT,
-    parts=label_plainly(*LEVELS.values(), "changes by rule", "changes by human"),
+    parts=label_plainly(*LEVELS.values())
+    | {
+        "watch": "on watch",
+        "ended": "closed",
+        "changes by rule": "automatic changes",
+        "changes by human": "manual changes",
+    },
     formula="number of accounts, by standing; number of changes, by decision maker",
     source="Kellogg, Valentine and Christin 2020: replacing; Directive (EU) 2024/2831, article 10",
     accumulator=Standing,

@@ -35,7 +35,7 @@ def _read_courier_lost_time(courier: CourierRecord, _records: Records) -> Values
     comparable=False,
 )
 def displaced_risk(reading: Reading) -> Value:
-    """The time that couriers lose when others are late or change their minds.
+    """The time that couriers lose when others are late or change their minds, also known as displaced risk.
 
     Covers unpaid waiting at pickups and driving to jobs that were cancelled without pay. Exported as part of
     `gig_unpaid_time_seconds`.
@@ -64,7 +64,7 @@ def _read_courier_unpaid_share(courier: CourierRecord, _records: Records) -> Val
     source="this project, based on Casilli, En attendant les robots (2019): work that is not recognised as work",
     metrics=(
         gauge(
-            "gig_commanded_time_seconds",
+            "gig_on_duty_seconds",
             "Time on duty (with an open offer, in a queue or with a job), by whether it is paid",
             lambda reading: to_samples(reading.paced_time.commanded_s()),
             {"paid": "true, false"},

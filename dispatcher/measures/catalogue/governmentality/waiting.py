@@ -45,7 +45,7 @@ def _read_long_shifts(reading: Reading) -> Samples:
     source="driving time limits, such as Regulation (EC) 561/2006 and New York City's rules for app drivers",
     metrics=(
         counter(
-            "gig_long_spells",
+            "gig_long_shifts",
             "Completed shifts that lasted at least the given number of hours",
             _read_long_shifts,
             {"at_least": "8h, 10h, 12h"},

@@ -117,7 +117,7 @@ def _read_courier_unpaid_share(courier: CourierRecord, _records: Records) -> Val
     family=Family.MONETISATION,
     name="Unpaid time",
     unit=Unit.SHARE,
-    parts={"p10": "1 in 10 couriers has at most", "p50": "median courier", "p90": "9 in 10 couriers have at most"},
+    parts={"p10": "10th percentile", "p50": "median courier", "p90": "90th percentile"},
     formula="unpaid time (waiting for jobs, en route to a pickup or waiting there) divided by online time",
     source="Hara et al., A Data-Driven Analysis of Workers' Earnings on Amazon Mechanical Turk, CHI 2018",
     metrics=(

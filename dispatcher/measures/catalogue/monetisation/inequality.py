@@ -60,7 +60,10 @@ def inequality(population: Population) -> dict[str, float | None]:
     family=Family.MONETISATION,
     name="Inequality",
     unit=Unit.NUMBER,
-    parts={"gini": "Gini index (0 is equal)", "theil": "Theil index (0 is equal)"},
+    parts={
+        "gini": "Gini index, from 0 (equal pay) to 1 (maximum inequality)",
+        "theil": "Theil index, from 0 (equal pay) upwards",
+    },
     formula="Gini index: mean absolute difference between pairs of couriers, divided by twice the mean earnings; "
     "Theil index: mean of r times the natural logarithm of r, where r is a courier's earnings relative to the "
     "mean",
@@ -119,6 +122,6 @@ def fairness_gaps(population: Population) -> dict[str, float]:
 def earnings_fairness(reading: Reading) -> Value:
     """The gap between a courier's share of total earnings and their share of total online time.
 
-    A value of 0 means that earnings are proportional to time.
+    A value of 0 means that earnings are proportional to time. The literature calls this amortised fairness.
     """
     return dict(fairness_gaps(reading)) or None

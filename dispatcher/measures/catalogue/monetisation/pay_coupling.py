@@ -113,6 +113,7 @@ class PayAndWork:
 def pay_coupling(reading: Reading) -> Value:
     """How much of the variance in pay (excluding surge) is explained by job duration and distance.
 
-    A value of 1 means that they fully determine pay. It falls when jobs are priced individually.
+    A value of 1 means that they fully determine pay. It falls when jobs are priced individually. Also known as
+    fare-pay coupling.
     """
     return dict(reading[PayAndWork].compute_r_squared()) or None

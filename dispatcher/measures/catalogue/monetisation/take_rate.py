@@ -40,7 +40,7 @@ def compute_take_rate(net_fares: int, pay: int) -> float | None:
         "jobs count": Part("piece-rate jobs", Unit.COUNT),
         "jobs mean": "mean per job",
         "jobs p50": "median job",
-        "jobs p90": "9 in 10 jobs have at most",
+        "jobs p90": "90th percentile of jobs",
     },
     formula="(fares minus tax minus pay) divided by (fares minus tax)",
     source="upfront pricing decouples fare and pay, so the take rate varies from job to job",

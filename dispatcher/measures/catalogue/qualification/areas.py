@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from dispatcher.core.times import HOUR_US
 from dispatcher.measures.accumulators import on
-from dispatcher.measures.declaration import Family, Value, gauge, measure
+from dispatcher.measures.declaration import Family, Samples, Value, gauge, measure, to_currency_samples
 from dispatcher.measures.reading import MIN_GROUP, Reading
 from dispatcher.measures.records.records import Records
 from dispatcher.measures.units import Unit
@@ -15,7 +15,7 @@ from gig.v1 import job_pb2 as job_pb
 
 # How many completed jobs to remember the area for, since ratings arrive after a job ends.
 MAX_ENDED_JOBS = 10_000
-STATISTIC_NAMES = "wait, cancelled, score, hourly_earnings"
+AREA_LABEL = {"area": "up to 50 zone classes"}
 
 
 @dataclass(slots=True, kw_only=True)
@@ -135,14 +135,10 @@ class Areas:
         return disparities
 
 
-def _read_zone_class_values(reading: Reading) -> dict[tuple[str, str], float]:
-    samples = {}
-    for name, values in reading[Areas].compute_statistics().items():
-        for area, value in values.items():
-            is_cell = area[0].isdigit() or area[0] == "-"  # an H3 cell or a planar grid square
-            if not is_cell:
-                samples[name, area] = value
-    return samples
+def _read_zone_classes(reading: Reading, statistic: str) -> Samples:
+    values = reading[Areas].compute_statistics()[statistic]
+    # Skip H3 cells and planar grid squares, whose names start with a digit or a minus sign.
+    return {(area,): value for area, value in values.items() if not (area[0].isdigit() or area[0] == "-")}
 
 
 @measure(
@@ -163,11 +159,31 @@ def _read_zone_class_values(reading: Reading) -> dict[tuple[str, str], float]:
     accumulator=Areas,
     metrics=(
         gauge(
-            "gig_area_value",
-            "Mean pickup wait time (s), cancellation rate, mean rating and pay per engaged hour (minor units), by "
-            "zone class",
-            _read_zone_class_values,
-            {"of": STATISTIC_NAMES, "area": "up to 50 zone classes"},
+            "gig_area_pickup_wait_seconds",
+            "Mean pickup wait time, by zone class",
+            lambda reading: _read_zone_classes(reading, "wait"),
+            AREA_LABEL,
+            people=True,
+        ),
+        gauge(
+            "gig_area_cancellation_ratio",
+            "Share of placed jobs that were cancelled, by zone class",
+            lambda reading: _read_zone_classes(reading, "cancelled"),
+            AREA_LABEL,
+            people=True,
+        ),
+        gauge(
+            "gig_area_rating_stars",
+            "Mean rating given by clients, by zone class",
+            lambda reading: _read_zone_classes(reading, "score"),
+            AREA_LABEL,
+            people=True,
+        ),
+        gauge(
+            "gig_area_hourly_pay_minor",
+            "Pay per engaged hour in minor units, by zone class",
+            lambda reading: to_currency_samples(reading, _read_zone_classes(reading, "hourly_earnings")),
+            AREA_LABEL | {"currency": "ISO 4217"},
             people=True,
         ),
     ),

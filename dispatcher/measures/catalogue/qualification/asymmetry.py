@@ -38,8 +38,8 @@ class RatingConsequences:
     name="Rating asymmetry",
     unit=Unit.SHARE,
     parts={
-        "couriers": "ratings with consequences for couriers",
-        "clients": "ratings with consequences for clients",
+        "couriers": "ratings that changed a courier's account status",
+        "clients": "ratings that changed a client's account status",
         "quotient": Part("couriers compared with clients", Unit.FACTOR),
     },
     formula="standing changes per rating, for couriers and for clients; the courier rate divided by the client rate",

@@ -136,7 +136,7 @@ def compute_inflation(reading: Reading) -> dict[str, float]:
     parts={
         "mean_stars": "mean rating",
         "five_star_share": Part("five-star ratings", Unit.SHARE),
-        "entropy_bits": Part("entropy (0 to 2.32 bits)", Unit.NUMBER),
+        "entropy_bits": Part("spread of ratings, from 0 (all the same) to 2.32 (evenly spread)", Unit.NUMBER),
     },
     formula="mean rating; share of five-star ratings; Shannon entropy of the rating distribution",
     source="Filippas, Horton and Golden, Reputation Inflation, EC 2018",

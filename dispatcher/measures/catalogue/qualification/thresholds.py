@@ -127,9 +127,9 @@ def _read_courier_fragility(courier: CourierRecord, records: Records) -> Values:
     name="Threshold fragility",
     unit=Unit.COUNT,
     parts={
-        "median": "one-star ratings, median courier",
-        "lowest tenth": "one-star ratings, 10% most at risk",
-        "one-star ratings": "one-star ratings",
+        "median": "median courier",
+        "lowest tenth": "the 10% most at risk",
+        "one-star ratings": "at current score",
     },
     formula="fewest new one-star ratings needed to push the score plus its margin of error below the threshold; the "
     "score is a weighted mean of the starting score and all ratings, in which older ratings count less",
@@ -151,6 +151,6 @@ def threshold_fragility(reading: Reading) -> Value:
     """How many one-star ratings it would take to push a courier's score clearly below the review threshold.
 
     Reported for the median courier and for the 10 % most at risk. The count includes any ratings a courier still needs
-    before the rule applies.
+    before the rule applies. Also known as threshold fragility.
     """
     return dict(one_stars_to_review(reading)) or None

@@ -12,38 +12,47 @@ from services.backoffice.reports.figures import REGULAR_WEEKS, Authority, Group
 from services.backoffice.reports.pages.words import BOOKED, DIVISIONS, Words
 
 _PEOPLE = N_(
-    "The report counts everyone who was online in the period: {people} in all. The Directive does not define levels of "
-    "activity or regular work, so the limits are those of the program. Each status is the operator's statement."
+    "This report covers everyone who was online during the period ({people} in total). The Directive does "
+    "not define activity levels or regular work, so the system uses its own thresholds. Employment "
+    "status is as declared by the operator."
 )
-_NO_STATUS = N_("The operator has not stated the employment status of everyone.")
-_SHORT = N_("The period is shorter than {weeks} weeks, so weekly figures and levels of activity may be too low.")
+_NO_STATUS = N_("The operator has not declared an employment status for some people.")
+_SHORT = N_("The period is shorter than {weeks} weeks, so weekly figures and activity levels may be understated.")
 _DEFINITIONS = (
     N_("Duration: from a person's first day online on this platform to their last day online in the period."),
-    N_("Hours: the time online, including waiting for jobs. Weekly means count the weeks with time online."),
-    N_("Weeks that lie partly outside the period count only for people who worked in no whole week."),
-    N_("Income: pay and tips, before costs and taxes, without refunded expenses."),
+    N_(
+        "Hours: time online, including waiting for jobs. Weekly averages include only the weeks in which a "
+        "person was online."
+    ),
+    N_(
+        "Weeks that fall partly outside the period are included only for people who did not work in any of "
+        "its full weeks."
+    ),
+    N_("Income: pay and tips before costs and taxes, excluding reimbursed expenses."),
     BOOKED,
-    N_("Groups of fewer than ten people are joined with another group."),
+    N_("Groups of fewer than ten people are merged with another group."),
 )
 
 
 def build_authority_sections(figures: Authority, evidence: Evidence, words: Words) -> list[Section]:
     """Build a section for each point of Article 17(1)."""
     terms: list[Block] = [
-        words.text(N_("The program applies these rules, as it explains them to couriers:")),
+        words.text(N_("The system applies the following rules, shown here as couriers see them:")),
         Bullets(build_short_notice(evidence.policy, words.market, is_mixed=evidence.is_mixed, today=evidence.last_day)),
-        words.blank(N_("The general terms and conditions of the contracts, or where they are attached.")),
+        words.blank(
+            N_("The general terms and conditions of the contracts, or a reference to the annex that contains them.")
+        ),
     ]
-    intermediaries = words.blank(N_("The intermediaries with which the platform has a contract."))
+    intermediaries = words.blank(N_("Any intermediaries that have a contract with the platform."))
 
     return [
         Section(
-            words.gettext("People by activity and status (article 17(1)(a))"),
+            words.gettext("People by activity and status (Article 17(1)(a))"),
             list(_describe_people(figures, evidence, words)),
         ),
-        Section(words.gettext("General terms and conditions (article 17(1)(b))"), terms),
-        Section(words.gettext("Duration, hours and income (article 17(1)(c))"), list(_describe_means(figures, words))),
-        Section(words.gettext("Intermediaries (article 17(1)(d))"), [intermediaries]),
+        Section(words.gettext("General terms and conditions (Article 17(1)(b))"), terms),
+        Section(words.gettext("Duration, hours and income (Article 17(1)(c))"), list(_describe_means(figures, words))),
+        Section(words.gettext("Intermediaries (Article 17(1)(d))"), [intermediaries]),
     ]
 
 
@@ -68,10 +77,10 @@ def _describe_means(figures: Authority, words: Words) -> Iterator[Block]:
     head = [
         words.gettext("Group"),
         words.gettext("People"),
-        words.gettext("Mean duration in days"),
-        words.gettext("Hours a week"),
-        words.gettext("Income a week"),
-        words.gettext("Mean income in the period"),
+        words.gettext("Average duration (days)"),
+        words.gettext("Hours per week"),
+        words.gettext("Weekly income"),
+        words.gettext("Average income for the period"),
     ]
     rows = [_format_group(figures.total, words)]
     for groups in figures.groups.values():

@@ -24,42 +24,50 @@ _TITLES = {
 }
 _PURPOSES = {
     ReportKind.NOTICE: N_(
-        "This notice tells you what the platform monitors and decides automatically, and what you can do about it. "
-        "It follows article 9 of Directive (EU) 2024/2831."
+        "This notice explains what the platform monitors, what it decides automatically, and what you can do "
+        "about it. It is provided under Article 9 of Directive (EU) 2024/2831."
     ),
     ReportKind.EVALUATION: N_(
-        "This document shows how automated decisions have affected the couriers. It is the factual part of the "
-        "evaluation that article 10 of Directive (EU) 2024/2831 requires at least every two years."
+        "This document shows how automated decisions have affected couriers. It forms the factual part of the "
+        "evaluation required at least every two years by Article 10 of Directive (EU) 2024/2831."
     ),
     ReportKind.AUTHORITY: N_(
-        "This report gives authorities and workers' representatives the information of article 17 of Directive (EU) "
-        "2024/2831."
+        "This report provides authorities and workers' representatives with the information required by "
+        "Article 17 of Directive (EU) 2024/2831."
     ),
 }
-_DRAFT = N_("Draft: it becomes the operator's statement when the operator completes the dashed boxes and signs it.")
-_SIMULATED = N_("Simulated: these figures do not come from real work.")
-_SMALL = N_("Fewer than ten people completed a job in this period. No distribution or comparison describes so few.")
-_SMALL_TOTALS = N_("Its totals may reveal the work and income of single people: treat it as confidential.")
-_SMALL_WITHHELD = N_("Totals would describe single people too. The operator can give them to an authority.")
+_DRAFT = N_(
+    "This is a draft. It becomes the operator's official statement once the operator fills in the dashed "
+    "boxes and signs it."
+)
+_SIMULATED = N_("Simulated data. These figures do not reflect real work.")
+_SMALL = N_("Fewer than ten people completed a job in this period, so no distributions or comparisons are shown.")
+_SMALL_TOTALS = N_("The totals may reveal individuals' work and income, so treat this document as confidential.")
+_SMALL_WITHHELD = N_(
+    "Totals are also withheld, because they could reveal information about individuals. The operator can "
+    "provide them to an authority."
+)
 # Warn about open shifts only if they account for more than this share of online time.
 _NEGLIGIBLE_SHARE = 0.02
 _OPEN_SHIFTS = N_(
-    "{share} of the hours belong to shifts that had not ended when the period did. A pay floor is booked at the end of "
-    "a shift or of a pay period, so earnings may be too low."
+    "{share} of the hours are from shifts that were still running when the period ended. Pay floor "
+    "top-ups are recorded at the end of a shift or pay period, so earnings may be understated."
 )
 _HOW_TO_VERIFY = N_(
-    "The command “gig report verify FILE” computes this document again from the market's log, and compares the two. "
-    "The hash covers the sums behind all figures, and the policies. Erasing a person or removing old positions does "
-    "not change it. The check shows that document and log agree, not that the log is true."
+    "The command “gig report verify FILE” regenerates this document from the market's log and compares "
+    "the two versions. The hash covers the policies and the totals behind every figure. Erasing a "
+    "person's data or deleting old location data does not change it. The check confirms that the document "
+    "matches the log, but not that the log is accurate."
 )
 _CHECKPOINT = N_(
-    "The checkpoint is a hash of all times, amounts and decisions in the log, so the check finds later changes. To "
-    "find changes from before this document, add “--proof” with a checkpoint or a receipt that somebody else has kept."
+    "The checkpoint is a hash of all times, amounts and decisions in the log, so the check detects any "
+    "later changes. To detect changes made before this document was issued, add “--proof” with a "
+    "checkpoint or receipt kept by a third party."
 )
 _SOURCES = N_(
-    "The authors of the program compared articles 9(1)(b)(iii), 9(3), 10(2), 10(5), 11(2) and 11(3) with quotations "
-    "of the Directive. They could not check the other references against its official text. National law may require "
-    "more. This document is not legal advice."
+    "The software's authors checked Articles 9(1)(b)(iii), 9(3), 10(2), 10(5), 11(2) and 11(3) against "
+    "quotations from the Directive. They were unable to check the other references against its official "
+    "text. National law may impose further requirements. This document is not legal advice."
 )
 
 
@@ -74,14 +82,14 @@ def build_document(report: Report, language: str) -> Document:
     opening = Section(
         words.gettext("About this document"), [words.text(_PURPOSES[kind]), *_build_warnings(report, words)]
     )
-    signature = Section(words.gettext("Signature"), [words.blank(N_("Name, function, place, date and signature."))])
+    signature = Section(words.gettext("Signature"), [words.blank(N_("Name, job title, place, date and signature."))])
 
     return Document(
         language=language,
         title=words.gettext(_TITLES[kind]),
         subtitle=f"{name} · {first}" if first == last else f"{name} · {first} – {last}",
         sections=[opening, *_build_sections(report, words), _build_basis(report, words), signature],
-        alert=words.gettext(_SIMULATED if evidence.is_simulated else N_("Draft, until the operator signs it")),
+        alert=words.gettext(_SIMULATED if evidence.is_simulated else N_("Draft until signed by the operator")),
     )
 
 
@@ -108,7 +116,7 @@ def _build_warnings(report: Report, words: Words) -> Iterator[Block]:
 
     first, last = evidence.days
     if (request.since or first) < first or (request.until or last) > last:
-        message = N_("The log covers only a part of the requested period: {first} to {last}.")
+        message = N_("The log covers only part of the requested period, from {first} to {last}.")
         yield Alert(words.gettext(message, first=words.date(first), last=words.date(last)))
     if is_small(evidence) and request.kind is not ReportKind.NOTICE:
         consequence = words.gettext(_SMALL_WITHHELD if request.public else _SMALL_TOTALS)
@@ -121,7 +129,7 @@ def _build_warnings(report: Report, words: Words) -> Iterator[Block]:
         yield Alert(words.gettext(_OPEN_SHIFTS, share=words.percent(min(evidence.open_us / online_us, 1))))
 
     if request.status:
-        message = N_("The operator gives everyone without a status in their profile this status: {status}.")
+        message = N_("Where a profile has no employment status, the operator declares it as “{status}”.")
         yield words.text(message, status=words.format_group([request.status.label]))
 
 
@@ -132,15 +140,15 @@ def _build_basis(report: Report, words: Words) -> Section:
     facts = (
         (N_("Market"), evidence.market_id),
         (N_("Period"), f"{start} – {end} ({evidence.zone.key})"),
-        (N_("Events of the period"), " – ".join(map(words.number, evidence.events)) if evidence.events else UNKNOWN),
-        (N_("Last event that was read"), words.number(report.request.last_event)),
-        (N_("Checkpoint of the log at that event"), report.checkpoint),
+        (N_("Events in the period"), " – ".join(map(words.number, evidence.events)) if evidence.events else UNKNOWN),
+        (N_("Last event read"), words.number(report.request.last_event)),
+        (N_("Checkpoint as of the last event"), report.checkpoint),
         (N_("Policy versions"), ", ".join(str(stretch.policy.version) for stretch in evidence.stretches)),
         (N_("Hash of the inputs (SHA-256)"), evidence.digest()),
-        (N_("Program"), f"gig-dispatch {report.version}"),
+        (N_("Software"), f"gig-dispatch {report.version}"),
     )
 
     head = [words.gettext("Item"), words.gettext("Value")]
     rows = [(words.gettext(label), value) for label, value in facts]
     notes = [words.text(note) for note in (_HOW_TO_VERIFY, _CHECKPOINT, _SOURCES)]
-    return Section(words.gettext("Basis of this document"), [TableBlock("", head, rows, words=(0, 1)), *notes])
+    return Section(words.gettext("How this document was produced"), [TableBlock("", head, rows, words=(0, 1)), *notes])

@@ -23,24 +23,27 @@ from services.backoffice.reports.pages.words import (
 )
 
 _SPREAD = N_(
-    "Of the {people} people who were online for an hour or more, half earned less than {median} an hour. A quarter "
-    "earned less than {lower}, and a quarter more than {upper}. The Gini coefficient is {gini}, where 0 means equal "
-    "hourly earnings."
+    "Of the {people} people who were online for an hour or more, half earned less than {median} an hour. "
+    "A quarter earned less than {lower}, and a quarter more than {upper}. The Gini coefficient is {gini}, "
+    "where 0 means that everyone earned the same per hour."
 )
 _GROUPS = N_(
-    "Groups of fewer than ten people are joined with another group. A difference between groups does not show its "
-    "cause: people also choose different hours and places."
+    "Groups of fewer than ten people are merged with another group. These figures do not show why groups "
+    "differ, since people also choose to work at different times and in different places."
 )
 _CHANGES = N_(
-    "Each table compares the hourly earnings of the people who were online for half an hour or more under both "
-    "policies. Demand changes too, so the difference is not the effect of the policy alone."
+    "Each table compares hourly earnings for people who were online for at least half an hour under both "
+    "policies. Demand also varies, so the difference cannot be attributed to the policy alone."
 )
 _FOR_HUMANS = (
-    N_("Equal treatment. The log does not record sex, origin, age or disability, so the program cannot compare them."),
-    N_("The effect on safety and health, including pressure of time and long days (article 12)."),
-    N_("Who oversees the system, with which training and authority (article 10(2))."),
-    N_("How workers' representatives took part, and their opinion (article 10(1) and (4))."),
-    N_("Conclusions, and the steps against risks that were found (article 10(3))."),
+    N_(
+        "Equal treatment. The log does not record sex, origin, age or disability, so the system cannot make "
+        "comparisons on these grounds."
+    ),
+    N_("The impact on health and safety, including time pressure and long working days (Article 12)."),
+    N_("Who oversees the system, and what training and authority they have (Article 10(2))."),
+    N_("How workers' representatives were involved, and their views (Article 10(1) and (4))."),
+    N_("Conclusions, and steps to address any risks identified (Article 10(3))."),
 )
 
 
@@ -48,12 +51,12 @@ def build_evaluation_sections(figures: Evaluation, words: Words) -> list[Section
     """Build the evaluation's sections, organised by measure family."""
     sections = (
         (N_("Summary"), _summarise(figures, words)),
-        (N_("Monetisation: pay and unpaid time"), _describe_monetisation(figures, words)),
+        (N_("Pay and unpaid time"), _describe_monetisation(figures, words)),
         (N_("Differences between groups"), _describe_groups(figures.groups, words)),
-        (N_("Qualification: ratings and sanctions"), _describe_qualification(figures.counts, words)),
-        (N_("Automation: decisions, contests and reversals"), _describe_automation(figures, words)),
-        (N_("Governmentality: offers, nudges and long days"), _describe_governmentality(figures, words)),
-        (N_("Changes of policy"), _describe_changes(figures.changes, words)),
+        (N_("Ratings and sanctions"), _describe_qualification(figures.counts, words)),
+        (N_("Decisions, appeals and reversals"), _describe_automation(figures, words)),
+        (N_("Offers, nudges and long days"), _describe_governmentality(figures, words)),
+        (N_("Policy changes"), _describe_changes(figures.changes, words)),
         (N_("The operator's assessment"), map(words.blank, _FOR_HUMANS)),
     )
     return [Section(words.gettext(title), list(blocks)) for title, blocks in sections]
@@ -90,14 +93,12 @@ def _summarise(figures: Evaluation, words: Words) -> Iterator[Block]:
         (N_("Completed jobs"), words.number(total.jobs)),
         (N_("Earnings per online hour"), words.money(total.hourly_earnings)),
         (N_("Unpaid time"), words.percent(total.unpaid_share)),
-        (N_("The platform's share of fares"), words.percent(figures.take_rate, 1)),
+        (N_("Platform's share of fares"), words.percent(figures.take_rate, 1)),
     )
 
-    yield words.text(N_("Earnings are pay without tips, before costs and taxes."))
+    yield words.text(N_("Earnings means pay before costs and taxes, excluding tips."))
     yield words.text(BOOKED)
-    yield words.text(
-        N_("A dash means that there is no such case, or that the figure would describe fewer than ten people.")
-    )
+    yield words.text(N_("A dash means that there were no cases, or that the figure would cover fewer than ten people."))
 
 
 def _describe_monetisation(figures: Evaluation, words: Words) -> Iterator[Block]:
@@ -116,15 +117,15 @@ def _describe_monetisation(figures: Evaluation, words: Words) -> Iterator[Block]
         Bar(words.translate_key(UNPAID, cause), [max(hours, 0)], words.hours(hours))
         for cause, hours in figures.unpaid_hours.items()
     ]
-    yield Bars(words.gettext("Time online that no job pays for"), bars)
+    yield Bars(words.gettext("Time online that job pay does not cover"), bars)
 
     held = Counter(figures.counts["held"])
     yield _build_tiles(
         words,
-        (N_("Payments held for a review"), words.number(held["times"])),
+        (N_("Payments held for review"), words.number(held["times"])),
         (N_("Amount held"), words.money(_get_unless_withheld(figures, "held", "amount"))),
-        (N_("Released by a human"), words.money(_get_unless_withheld(figures, "held", "released"))),
-        (N_("Refused by a human"), words.money(_get_unless_withheld(figures, "held", "refused"))),
+        (N_("Released after review"), words.money(_get_unless_withheld(figures, "held", "released"))),
+        (N_("Rejected after review"), words.money(_get_unless_withheld(figures, "held", "refused"))),
     )
 
 
@@ -138,7 +139,8 @@ def _describe_groups(divisions: Mapping[str, list[Group]], words: Words) -> Iter
     undivided = [words.gettext(DIVISIONS[name]) for name, groups in divisions.items() if len(groups) < 2]
     if undivided:
         yield words.text(
-            N_("No comparison, for lack of two groups of ten people: {divisions}."), divisions="; ".join(undivided)
+            N_("These comparisons are omitted because they need two groups of at least ten people: {divisions}."),
+            divisions="; ".join(undivided),
         )
 
 
@@ -158,8 +160,8 @@ def _describe_qualification(counts: Mapping[str, Mapping[str, int]], words: Word
     yield _build_tiles(
         words,
         (N_("Ratings of couriers"), words.number(ratings.total())),
-        (N_("Ratings that the system left out"), words.number(ratings["excluded"])),
-        (N_("Lockouts with less than 72 hours of notice"), words.number(counts["lockouts"].get("under_72h", 0))),
+        (N_("Ratings excluded by the system"), words.number(ratings["excluded"])),
+        (N_("Lockouts with less than 72 hours' notice"), words.number(counts["lockouts"].get("under_72h", 0))),
     )
 
     rows = []
@@ -167,8 +169,8 @@ def _describe_qualification(counts: Mapping[str, Mapping[str, int]], words: Word
         by_system = _sum(standing, level, "rule")
         by_humans = _sum(standing, level, "human")
         rows.append([words.gettext(label), words.number(by_system), words.number(by_humans)])
-    head = (N_("Account"), N_("By the system"), N_("By a human"))
-    yield _build_table(words, N_("Changes of couriers' standing"), head, rows)
+    head = (N_("Account"), N_("By the system"), N_("By a person"))
+    yield _build_table(words, N_("Changes to couriers' account status"), head, rows)
 
 
 def _describe_automation(figures: Evaluation, words: Words) -> Iterator[Block]:
@@ -189,7 +191,7 @@ def _describe_automation(figures: Evaluation, words: Words) -> Iterator[Block]:
                     words.percent(explained / total),
                 ]
             )
-    head = (N_("Decision"), N_("By the system"), N_("By a human"), N_("With a recorded reason"))
+    head = (N_("Decision"), N_("By the system"), N_("By a person"), N_("With a recorded reason"))
     if rows:
         yield _build_table(words, N_("Decisions about couriers and clients"), head, rows)
 
@@ -202,10 +204,10 @@ def _describe_automation(figures: Evaluation, words: Words) -> Iterator[Block]:
     mean_reply_s = None if took_us is None else ratio(took_us / SECOND, overturned + upheld)
     yield _build_tiles(
         words,
-        (N_("Contests by couriers"), words.number(opened)),
-        (N_("Share of reversals"), words.percent(ratio(overturned, overturned + upheld))),
+        (N_("Appeals by couriers"), words.number(opened)),
+        (N_("Reversal rate"), words.percent(ratio(overturned, overturned + upheld))),
         (N_("Compensation"), words.money(_get_unless_withheld(figures, "replies", "paid"))),
-        (N_("Mean time to a reply"), words.seconds(mean_reply_s)),
+        (N_("Average time to reply"), words.seconds(mean_reply_s)),
         (N_("Replies after the deadline"), words.number(replies["late"])),
         (N_("Reviews that examined the evidence"), words.percent(ratio(reviews["meaningful"], reviews["decided"]))),
     )
@@ -215,8 +217,8 @@ def _describe_automation(figures: Evaluation, words: Words) -> Iterator[Block]:
         numbers = [words.number(_sum(contests, kind, outcome)) for outcome in OUTCOMES]
         rows.append([words.translate_key(DECISIONS, kind), *numbers])
     if rows and "replies" not in figures.withheld:
-        head = (N_("Decision"), N_("Contested"), N_("Decision stands"), N_("Decision reversed"))
-        yield _build_table(words, N_("Contests by couriers"), head, rows)
+        head = (N_("Decision"), N_("Appealed"), N_("Decision upheld"), N_("Decision reversed"))
+        yield _build_table(words, N_("Appeals by couriers"), head, rows)
 
 
 def _describe_governmentality(figures: Evaluation, words: Words) -> Iterator[Block]:
@@ -225,8 +227,8 @@ def _describe_governmentality(figures: Evaluation, words: Words) -> Iterator[Blo
     yield _build_tiles(
         words,
         (N_("Offers"), words.number(sum(offers.values()))),
-        (N_("Nudges to move"), words.number(nudges["sent"])),
-        (N_("Nudges that were followed"), words.number(nudges["followed"])),
+        (N_("Nudges to relocate"), words.number(nudges["sent"])),
+        (N_("Nudges followed"), words.number(nudges["followed"])),
     )
     yield from words.share_chart(N_("How offers ended"), OFFER_OUTCOMES, offers)
 
@@ -272,4 +274,4 @@ def _describe_changes(changes: Sequence[Change], words: Words) -> Iterator[Block
             for effect in change.effects
         ]
         columns = (N_("Group"), N_("People"), N_("Gained"), N_("Lost"), N_("Before"), N_("After"))
-        yield _build_table(words, N_("Who gained and who lost, in earnings an hour"), columns, rows)
+        yield _build_table(words, N_("Gains and losses in hourly earnings"), columns, rows)

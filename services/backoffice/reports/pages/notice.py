@@ -9,12 +9,13 @@ from dispatcher.core.times import timestamp_us
 from dispatcher.explain.notice import (
     build_short_notice,
     describe_cost_rules,
+    describe_cost_term,
     describe_offer_rules,
     describe_pay_rules,
     describe_standing_rules,
     find_changed_sentences,
 )
-from dispatcher.languages import N_, quantities
+from dispatcher.languages import N_
 from dispatcher.policy.document import diff_policies, list_parameters, summarize_meaning
 from dispatcher.pricing.floors import get_rates_on
 from dispatcher.pricing.terms import get_policy_weights
@@ -28,63 +29,74 @@ from services.backoffice.reports.figures import Notice, Term, to_local_time
 from services.backoffice.reports.pages.words import DECISIONS, FILTERS, Words
 
 _MONITORED = (
-    (N_("Your position while you are online"), N_("To find near jobs, to estimate times, and to check payments")),
-    (N_("Your shifts, vehicle and skills"), N_("To find the jobs that you can take, and to compute pay floors")),
-    (N_("Your answers to offers"), N_("To assign jobs, and for the rules on offers and standing below")),
+    (N_("Your location while you are online"), N_("To find nearby jobs, estimate times and check payments")),
+    (N_("Your shifts, vehicle and skills"), N_("To find jobs you can take and calculate guaranteed pay")),
+    (N_("Your responses to offers"), N_("To assign jobs and apply the rules below on offers and account status")),
     (
-        N_("The steps, proofs and expenses of your jobs"),
-        N_("To inform clients, to pay you, and to judge cancellations"),
+        N_("Your job progress, proof of delivery and expenses"),
+        N_("To update clients, pay you and decide who is at fault for cancellations"),
     ),
-    (N_("Your pay and tips"), N_("For statements, pay floors and the books")),
-    (N_("Ratings and safety reports by clients"), N_("For your score, and for the rules on standing below")),
+    (N_("Your pay and tips"), N_("To prepare statements, calculate guaranteed pay and keep accounts")),
+    (
+        N_("Ratings and safety reports from clients"),
+        N_("To calculate your score and apply the rules below on account status"),
+    ),
 )
 _RECIPIENTS = N_(
-    "Operators can read this data, and reviewers the evidence of a review. The log records who reads your data. "
-    "Clients can follow you during their job. Representatives see only figures about groups."
+    "Operators can view this data, and reviewers can view the evidence for a review. The system logs who "
+    "views your data. Clients can track you during their job. Workers' representatives see only aggregate "
+    "figures."
 )
-_NOT_RECORDED = N_("The system records no position while you are offline, no moods and no private conversations.")
+_NOT_RECORDED = N_(
+    "The system does not record your emotional state, your private conversations, or your location while "
+    "you are offline."
+)
 _AUTOMATED = {kind: words for kind, words in DECISIONS.items() if kind not in ("contest", "intervention")} | {
     "standing": N_("whether an account is put on watch or under review")
 }
 # The maximum number of parameters that the summary lists as most important.
 _MAX_MAIN_TERMS = 3
 _ALL_PARAMETERS = N_(
-    "This table lists each parameter that the policy sets, also for cancellations, surge and ratings. Its names and "
-    "values are those of the program, in English."
+    "This table lists every parameter in the policy, including those for cancellations, surge and "
+    "ratings. Names and values appear in English, as the system uses them."
 )
 _MEASURED = N_(
-    "A weight alone says little, because couriers differ much in some parameters and hardly in others. So the table "
-    "measures {compared} real offers under the present rules. Each compares the chosen courier with the best other "
-    "one. The importance of a parameter is its share of all differences between the two. It was decisive if their "
-    "order would be the opposite without it."
+    "How much a parameter matters in practice depends on how much it varies between couriers. This table "
+    "is therefore based on {compared} real offers made under the current rules, each comparing the chosen "
+    "courier with the best alternative. A parameter's importance is its share of the differences between "
+    "the two. It was decisive if they would have ranked the other way round without it."
 )
 _PASSED_OVER = N_(
-    "In {share} of these offers, the best courier for the job did not get it, because the system plans all jobs of a "
-    "round together."
+    "In {share} of these offers, the job did not go to its best-placed courier, because the system "
+    "matches all waiting jobs at once."
 )
 _NOT_MEASURED = N_(
-    "The importance of the parameters is not measured. That needs rounds under this policy that compare couriers by "
-    "these parameters, and ten people or more."
+    "The importance of each parameter could not be measured. This requires offers made under this policy "
+    "by comparing couriers on these parameters, involving at least ten people."
 )
-_NOT_SHOWN = N_("Your positions do not show the trip, the drive to the pickup, or a second attempt or return.")
-_NO_SUPPORT = N_("Your positions do not support the jobs behind an expense or behind a pay floor.")
+_NOT_SHOWN = N_("Your GPS data does not confirm the trip, the drive to the pickup, a second attempt or a return trip.")
+_NO_SUPPORT = N_("Your GPS data does not confirm the jobs that an expense or guaranteed pay is based on.")
 _HOLDS = require_exhaustive(
     {
         transparency_pb.PLAUSIBILITY_CHECK_TRIP_PROGRESS: _NOT_SHOWN,
         transparency_pb.PLAUSIBILITY_CHECK_PICKUP_PROGRESS: _NOT_SHOWN,
         transparency_pb.PLAUSIBILITY_CHECK_FOLLOW_UP: _NOT_SHOWN,
         transparency_pb.PLAUSIBILITY_CHECK_ODOMETER: N_(
-            "Your pay beyond the client's charge exceeds the tariff for the distance and time that your positions show."
+            "Your pay is higher than what the client was charged, and the difference is more than the tariff "
+            "allows for the distance and time in your GPS data."
         ),
-        transparency_pb.PLAUSIBILITY_CHECK_WAITING: N_("You were away from the stop while you reported waiting."),
+        transparency_pb.PLAUSIBILITY_CHECK_WAITING: N_(
+            "You were not at the stop during the waiting time you reported."
+        ),
         transparency_pb.PLAUSIBILITY_CHECK_DURATION: N_("A job took far longer than expected."),
         transparency_pb.PLAUSIBILITY_CHECK_METER: N_(
-            "A taximeter's amount is more than a fifth above the estimate, and was not paid in the car."
+            "The meter fare is more than a fifth above the estimate and was not paid in the vehicle."
         ),
         transparency_pb.PLAUSIBILITY_CHECK_ENGAGED_TIME: _NO_SUPPORT,
         transparency_pb.PLAUSIBILITY_CHECK_LATE_EXPENSE: _NO_SUPPORT,
         transparency_pb.PLAUSIBILITY_CHECK_ONLINE_TIME: N_(
-            "A pay floor covers time outside the service area, without capacity for a job, or without contact."
+            "Your guaranteed pay includes time when you were outside the service area, had no room for a job, or "
+            "could not be reached."
         ),
     },
     get_enum_numbers(transparency_pb.PlausibilityCheck),
@@ -109,23 +121,26 @@ def build_notice_sections(figures: Notice, evidence: Evidence, words: Words) -> 
     automated = [
         words.gettext(label) for kind, label in _AUTOMATED.items() if kind != "surge" or policy.HasField("surge")
     ]
-    decisions: list[Block] = [words.text(N_("Without a human, it decides:")), Bullets(automated)]
+    decisions: list[Block] = [
+        words.text(N_("The system decides the following without human involvement:")),
+        Bullets(automated),
+    ]
 
     contents: list[tuple[str, Iterable[Block]]] = [
-        (N_("In short (article 9(3))"), _summarise(figures, evidence, words)),
-        (N_("What changes soon (article 9(3))"), _describe_announcement(evidence, words)),
-        (N_("What is monitored (article 9(1)(a))"), _describe_monitoring(words)),
-        (N_("What the system decides (article 9(1)(b))"), decisions),
+        (N_("Summary (Article 9(3))"), _summarise(figures, evidence, words)),
+        (N_("Upcoming changes (Article 9(3))"), _describe_announcement(evidence, words)),
+        (N_("What is monitored (Article 9(1)(a))"), _describe_monitoring(words)),
+        (N_("What the system decides (Article 9(1)(b))"), decisions),
         (
-            N_("Parameters and their importance (article 9(1)(b)(iii))"),
+            N_("Parameters and their importance (Article 9(1)(b)(iii))"),
             _describe_parameters(figures, policy, evidence.last_day, words),
         ),
-        (N_("More about pay (article 9(1)(b)(iii))"), _describe_pay(figures, evidence, words)),
+        (N_("More about pay (Article 9(1)(b)(iii))"), _describe_pay(figures, evidence, words)),
         (
-            N_("Grounds for restricting an account or holding pay (article 9(1)(b)(iv))"),
+            N_("Grounds for restricting an account or holding pay (Article 9(1)(b)(iv))"),
             _describe_grounds(policy, words),
         ),
-        (N_("Your contact person (article 11(1))"), [_describe_contact(policy, words)]),
+        (N_("Your contact person (Article 11(1))"), [_describe_contact(policy, words)]),
         (N_("All parameters"), [words.text(_ALL_PARAMETERS), _list_all_parameters(evidence, words)]),
     ]
     sections = [Section(words.gettext(title), list(blocks)) for title, blocks in contents]
@@ -142,7 +157,8 @@ def _summarise(figures: Notice, evidence: Evidence, words: Words) -> Iterator[Bl
     ]
     if names:
         yield words.text(
-            N_("In real offers, these parameters mattered most, in this order: {terms}."), terms=", ".join(names)
+            N_("In practice, these parameters had the most influence on offers, in this order: {terms}."),
+            terms=", ".join(names),
         )
 
 
@@ -156,7 +172,10 @@ def _describe_announcement(evidence: Evidence, words: Words) -> Iterator[Block]:
     old, new = find_changed_sentences(
         evidence.policy, evidence.announced.policy, words.market, is_mixed=evidence.is_mixed, today=evidence.last_day
     )
-    for heading, sentences in ((N_("This no longer applies then:"), old), (N_("This applies from then on:"), new)):
+    for heading, sentences in (
+        (N_("These rules will no longer apply:"), old),
+        (N_("These rules will apply from that date:"), new),
+    ):
         if sentences:
             yield words.text(heading)
             yield Bullets(sentences)
@@ -171,7 +190,7 @@ def _describe_announcement(evidence: Evidence, words: Words) -> Iterator[Block]:
             rows.append([path, old_value or UNKNOWN, new_value or UNKNOWN, words.gettext(summarize_meaning(meaning))])
 
     if rows:
-        head = (N_("Parameter"), N_("Present value"), N_("New value"), N_("Meaning"))
+        head = (N_("Parameter"), N_("Current value"), N_("New value"), N_("Meaning"))
         yield TableBlock("", [words.gettext(name) for name in head], rows, words=(0, 1, 2, 3))
 
 
@@ -180,39 +199,33 @@ def _describe_monitoring(words: Words) -> Iterator[Block]:
     yield TableBlock("", [words.gettext("Data"), words.gettext("Purpose")], rows, words=(0, 1))
     yield words.text(_NOT_RECORDED)
     yield words.text(_RECIPIENTS)
-    yield words.blank(N_("Other recipients of the data, such as service providers, and monitoring by other systems."))
+    yield words.blank(
+        N_("Any other recipients of the data, such as service providers, and any monitoring by other systems.")
+    )
 
 
 def _describe_parameters(figures: Notice, policy: policy_pb.Policy, day: str, words: Words) -> Iterator[Block]:
     if figures.terms:
         yield words.text(_MEASURED, compared=words.number(figures.compared))
-        head = (N_("Parameter"), N_("Weight in rounds"), N_("Measured importance"), N_("Decisive in"))
+        head = (N_("Parameter"), N_("How it counts"), N_("Measured importance"), N_("Decisive in"))
         rows = [_format_term(term, get_policy_weights(policy, day), words) for term in figures.terms]
-        yield TableBlock("", [words.gettext(name) for name in head], rows)
+        yield TableBlock("", [words.gettext(name) for name in head], rows, words=(0, 1))
         yield words.text(_PASSED_OVER, share=words.percent(figures.cheapest_passed_over / figures.compared))
     else:
         yield words.text(_NOT_MEASURED)
 
     if costs := describe_cost_rules(policy, words.market, day):
         yield Bullets(costs)
-    yield from words.share_chart(N_("Why couriers were left out before the comparison"), FILTERS, figures.filters)
+    yield from words.share_chart(N_("Why couriers were ruled out before being compared"), FILTERS, figures.filters)
 
     yield words.text(N_("These rules also apply to offers:"))
     yield Bullets(describe_offer_rules(policy, words.market))
 
 
 def _format_term(term: Term, weights: Weights, words: Words) -> list[str]:
-    weight = quantities.format_number(weights.get_signed(term.name), words.market)
-    if term.name == "overdue" and weights.late:
-        late = quantities.format_number(weights.late, words.market)
-        weight = words.gettext("{weight}, and {seconds} s a stop", weight=weight, seconds=late)
-    elif term.name == "detour" and weights.slower != weights.detour:
-        slower = quantities.format_number(weights.slower, words.market)
-        weight = words.gettext("{weight}; slower vehicle: {slower}", weight=weight, slower=slower)
-
     return [
         words.market.gettext(COST_TERMS[term.name].words),
-        weight,
+        describe_cost_term(term.name, weights, words.market),
         words.percent(term.share, 1),
         words.percent(term.decisive, 1),
     ]
@@ -246,18 +259,25 @@ def _list_all_parameters(evidence: Evidence, words: Words) -> Block:
 
 def _describe_grounds(policy: policy_pb.Policy, words: Words) -> Iterator[Block]:
     yield words.text(
-        N_("The system never restricts or ends an account. A named human decides that, and gives the reason.")
+        N_(
+            "The system never restricts or closes an account. Only a person can do so, and they must give their "
+            "name and a reason."
+        )
     )
     if rules := describe_standing_rules(policy, words.market):
         yield Bullets(rules)
-    yield words.blank(N_("The grounds on which a human restricts or ends an account, or changes a person's contract."))
+    yield words.blank(N_("The grounds on which staff may restrict or close an account, or change a person's contract."))
 
-    yield words.text(N_("The system holds the affected part of your pay until a human decides, in these cases:"))
+    yield words.text(
+        N_("In the following cases, the affected part of your pay is put on hold until a person reviews it:")
+    )
     distinct_grounds = dict.fromkeys(_HOLDS.values())
     yield Bullets([words.gettext(ground) for ground in distinct_grounds])
 
 
 def _describe_contact(policy: policy_pb.Policy, words: Words) -> Block:
     if policy.notice.contact.strip():
-        return words.text(N_("For an explanation of any decision, ask: {contact}"), contact=policy.notice.contact)
-    return words.blank(N_("The contact person, and how to reach them. The policy's notice.contact fills this in."))
+        return words.text(N_("To have any decision explained, contact: {contact}"), contact=policy.notice.contact)
+    return words.blank(
+        N_("The contact person and how to reach them. Set notice.contact in the policy to fill this in automatically.")
+    )

@@ -22,22 +22,22 @@ def find_shortfalls(policy: policy_pb.Policy, day: str) -> list[str]:
         (
             bool(policy.matching.matcher),
             N_(
-                "Article 9(1)(b)(iii) requires the main parameters of decisions, but the program does not know those "
-                "of the algorithm in matching.matcher. The operator must attach them."
+                "Article 9(1)(b)(iii) requires the main parameters behind decisions to be disclosed, but the system "
+                "does not know which ones the algorithm in matching.matcher uses. The operator must attach them."
             ),
         ),
         (
             not duration_us(policy.notice_period),
             N_(
-                "Article 9(3) requires information before a change, but this policy can change at once. The operator "
-                "should set notice_period."
+                "Article 9(3) requires advance notice of changes, but this policy can be changed with immediate "
+                "effect. The operator should set notice_period."
             ),
         ),
         (
             not policy.notice.contact.strip(" ."),
             N_(
-                "Article 11(1) requires a contact person, but this policy names none. The operator should set "
-                "notice.contact."
+                "Article 11(1) requires a contact person, but this policy does not specify one. The operator should "
+                "set notice.contact."
             ),
         ),
         (
@@ -50,22 +50,22 @@ def find_shortfalls(policy: policy_pb.Policy, day: str) -> list[str]:
         (
             not policy.reviews.compensation_limit_minor_units,
             N_(
-                "Article 11(3) requires compensation if a decision cannot be corrected, but reviewers can award none. "
-                "The operator should set reviews.compensation_limit_minor_units."
+                "Article 11(3) requires compensation if a decision cannot be corrected, but reviewers cannot award "
+                "any. The operator should set reviews.compensation_limit_minor_units."
             ),
         ),
         (
             any(rate.is_expired for rate in doubtful_rates),
             N_(
-                "The rates of a pay floor are past their last known day, so the law may require more. "
-                "The operator should add the present rates to new_rates."
+                "Some pay floor rates are out of date, so the legal minimum may be higher. The operator should add "
+                "the current rates to new_rates."
             ),
         ),
         (
             is_wage_below_floor,
             N_(
-                "The hourly wage is below the pay floor for time online, and wages get no top-up. "
-                "The operator should check employment.hourly_wage."
+                "The hourly wage is below the pay floor for time online, and wages are not topped up. The operator "
+                "should check employment.hourly_wage."
             ),
         ),
     )

@@ -27,11 +27,12 @@ def _get_enum_names(enum: object) -> set[str]:
 
 
 BOOKED = N_(
-    "Pay counts on the day when it is booked, and a top-up to a pay floor at the end of its shift or pay period. The "
-    "figures for everyone include late pay for people who were not online in the period."
+    "Pay is counted on the day it is recorded. Pay floor top-ups are counted at the end of the shift or "
+    "pay period. The overall figures include late payments to people who were not online during the "
+    "period."
 )
 DIVISIONS = {
-    "activity": N_("By level of activity"),
+    "activity": N_("By activity level"),
     "regularity": N_("By regularity"),
     "status": N_("By employment status"),
     "vehicle": N_("By vehicle"),
@@ -49,8 +50,8 @@ _LABELS = require_exhaustive(_STATUSES, {status.label for status in Status}, "wo
     "activity_1": N_("{hours[0]} to under {hours[1]} hours a week"),
     "activity_2": N_("{hours[1]} to under {hours[2]} hours a week"),
     "activity_3": N_("{hours[2]} hours a week or more"),
-    "regular": N_("regular: online in {weeks} weeks or more"),
-    "occasional": N_("occasional: online in fewer than {weeks} weeks"),
+    "regular": N_("regular (online in at least {weeks} different weeks)"),
+    "occasional": N_("occasional (online in fewer than {weeks} different weeks)"),
     "high_score": N_("{stars} stars or more"),
     "low_score": N_("under {stars} stars"),
     "unrated": N_("no rating"),
@@ -66,19 +67,19 @@ PAY_LINES = require_exhaustive(
         "tip": N_("tips"),
         "cancellation": N_("cancellations"),
         "adjustment": N_("adjustments"),
-        "minimum": N_("raise to a job's minimum"),
+        "minimum": N_("top-up to the job minimum"),
         "wages": N_("wages"),
-        "top_up": N_("top-up to a pay floor"),
+        "top_up": N_("pay floor top-ups"),
         "piece": N_("pay for reviews"),
-        "stops": N_("further stops"),
+        "stops": N_("extra stops"),
         "zone": N_("prices by zone"),
-        "parcels": N_("further parcels"),
+        "parcels": N_("extra parcels"),
         "weight": N_("heavy loads"),
         "urgency": N_("urgent jobs"),
         "moved_pickup": N_("moved pickups"),
         "carried_over": N_("carried over after a change"),
-        "called_off": N_("deliveries that were called off"),
-        "meter": N_("the taximeter's difference from the estimate"),
+        "called_off": N_("deliveries cancelled after pickup"),
+        "meter": N_("difference between meter fare and estimate"),
         "agreed": N_("prices agreed with clients"),
         "plugin": N_("the operator's own pricing"),
     },
@@ -88,22 +89,22 @@ PAY_LINES = require_exhaustive(
 )
 FILTERS = require_exhaustive(
     {
-        "vehicle": N_("another type of vehicle is needed"),
-        "capacity": N_("too little capacity"),
-        "skills": N_("a skill is missing"),
+        "vehicle": N_("wrong vehicle type"),
+        "capacity": N_("not enough capacity"),
+        "skills": N_("missing a required skill"),
         "reach": N_("too far from the pickup"),
         "declined": N_("recently declined or lost the job"),
-        "shift_end": N_("the shift ends too soon"),
-        "nearest": N_("enough others are nearer"),
-        "zone": N_("a zone bars the vehicle"),
-        "queue": N_("others are ahead in a queue"),
+        "shift_end": N_("shift ends too soon"),
+        "nearest": N_("enough other couriers were closer"),
+        "zone": N_("vehicle not allowed in the zone"),
+        "queue": N_("others were ahead in the queue"),
         "blocked": N_("blocked for this client"),
-        "destination": N_("away from the chosen destination"),
-        "promise": N_("a promised time would be missed"),
-        "pickup_limit": N_("a nearer ride is likely soon"),
-        "truncated": N_("the round ran out of time"),
-        "reserved": N_("late for a reserved job"),
-        "position": N_("the last position is too old"),
+        "destination": N_("not on the way to their chosen destination"),
+        "promise": N_("would miss a promised time"),
+        "pickup_limit": N_("likely to get a closer ride soon"),
+        "truncated": N_("matching ran out of time"),
+        "reserved": N_("would be late for a reserved job"),
+        "position": N_("location out of date"),
     },
     _get_enum_names(offer_pb.EligibilityFilter),
     "words for eligibility filters in reports",
@@ -111,14 +112,14 @@ FILTERS = require_exhaustive(
 DECISIONS = require_exhaustive(
     {
         "offer": N_("who gets an offer"),
-        "price": N_("the pay of a job, and the fault for a cancellation"),
+        "price": N_("what a job pays, and who is at fault for a cancellation"),
         "surge": N_("surge in each area"),
-        "change": N_("the pay after a change to a job"),
-        "score": N_("the score after a rating"),
+        "change": N_("what a job pays after it is changed"),
+        "score": N_("how a rating changes a score"),
         "exclusion": N_("which ratings do not count"),
-        "standing": N_("the standing of an account"),
-        "flag": N_("whether a report or a payment needs a review"),
-        "contest": N_("the outcome of a contest"),
+        "standing": N_("account status"),
+        "flag": N_("whether a report or payment needs to be reviewed"),
+        "contest": N_("the outcome of an appeal"),
         "intervention": N_("interventions by operators"),
     },
     KINDS,
@@ -151,7 +152,7 @@ UNPAID = require_exhaustive(
         "waiting_for_work": N_("waiting for jobs"),
         "driving_to_pickup": N_("driving to pickups"),
         "waiting_at_pickup": N_("waiting at pickups"),
-        "cancelled": N_("driving to jobs that ended without pay"),
+        "cancelled": N_("driving to jobs that ended up unpaid"),
     },
     UNPAID_CAUSES,
     "words for unpaid time in reports",
@@ -191,7 +192,7 @@ class Words(Wording):
 
     def blank(self, message: str) -> Blank:
         """Return a blank field for the operator to fill in."""
-        return Blank(self.gettext("For the operator to write:"), self.gettext(message))
+        return Blank(self.gettext("To be completed by the operator:"), self.gettext(message))
 
     def share_chart(self, title: str, table: Mapping[str, str], values: Mapping[str, float]) -> list[Block]:
         """Return a bar chart of each count's share of the total, or an empty list if all counts are zero."""
@@ -209,4 +210,4 @@ class Words(Wording):
         bars = [
             Bar(self.translate_key(labels, line), [max(amount, 0)], self.money(amount)) for line, amount in pay.items()
         ]
-        return [Bars(self.gettext("Pay by line"), bars)] if bars else []
+        return [Bars(self.gettext("Pay breakdown"), bars)] if bars else []

@@ -69,9 +69,9 @@ export function forecastFigure(week, forecast, timeZone, gettext = (text) => tex
       showlegend: false,
       margin: { l: 44, r: 8, t: 24, b: 42 },
       annotations: [
-        heading(gettext("Expected jobs an hour"), 1),
+        heading(gettext("Expected jobs per hour"), 1),
         heading(gettext("Couriers needed"), 0.71),
-        heading(gettext("Expected jobs an hour, by area"), 0.42),
+        heading(gettext("Expected jobs per hour, by area"), 0.42),
       ],
       xaxis: axis({
         anchor: "y3",
@@ -79,7 +79,7 @@ export function forecastFigure(week, forecast, timeZone, gettext = (text) => tex
         tickvals: firstHours.map((hour) => hour - 0.5),
         ticktext: firstHours.map((hour) => days[hour]),
         ticks: "outside",
-        title: { text: `${gettext("Days begin at the marks")} (${timeZone})` },
+        title: { text: `${gettext("Ticks mark the start of each day")} (${timeZone})` },
       }),
       yaxis: axis({ domain: [0.78, 1] }),
       yaxis2: axis({ domain: [0.49, 0.71] }),

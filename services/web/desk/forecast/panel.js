@@ -22,7 +22,7 @@ function summary({ market: whole, startTimes, serviceLevelPercent: percent, maxW
     wait: span(seconds(maxWait)),
   };
   return gettext(
-    "Expected jobs: {jobs}. Most couriers needed: {couriers}, at {time}, so that {percent} % of jobs get a courier within {wait}.",
+    "Expected jobs: {jobs}. Couriers needed at peak ({time}): {couriers}. That’s enough to assign {percent}% of jobs within {wait}.",
     values,
   );
 }
@@ -33,14 +33,16 @@ export async function showForecast({ time_zone: timeZone }) {
   againMs = performance.now() + RELOAD_MS;
   /** @type {api.GetForecastResponse} */
   let week = {};
-  let text = gettext("The market has had no recent jobs. A forecast needs a week of history.");
+  let text = gettext("No recent jobs. The forecast needs a week of data.");
   try {
     week = await ask("OversightService/GetForecast");
   } catch (problem) {
     text = problem.message;
   }
   if (week.readyTime)
-    text = gettext("A forecast needs a week of history. It appears here from {time}.", { time: when(week.readyTime) });
+    text = gettext("The forecast needs a week of data. It will be available from {time}.", {
+      time: when(week.readyTime),
+    });
   if (week.historyJobs) text = summary(week);
   $("forecast").hidden = false;
   $("forecast-text").textContent = text;

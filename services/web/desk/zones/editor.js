@@ -38,7 +38,7 @@ function show() {
           .slice(0, -1)
           .map(([lng, lat]) => `${lat}, ${lng}`)
           .join("\n")
-      : gettext("This zone has several outlines. Change them on the map.");
+      : gettext("This zone has several outlines. Edit them on the map.");
   $("zones-publish").disabled = true;
   drawing?.draw();
 }
@@ -67,7 +67,7 @@ function readCorners() {
   const wrong = points.findIndex((point) => point.length < 2 || !point.every(Number.isFinite));
   if (wrong >= 0)
     say(
-      gettext("Line {number} of the corners must have a latitude and a longitude, such as 48.85, 2.35", {
+      gettext("Line {number} needs a latitude and longitude, such as 48.85, 2.35", {
         number: wrong + 1,
       }),
       true,
@@ -81,8 +81,8 @@ function readCorners() {
 }
 
 function versionText(loaded, inForce) {
-  if (inForce === "0") return gettext("No zones have been published on this market yet.");
-  const current = gettext("Version {number} is in force.", { number: inForce });
+  if (inForce === "0") return gettext("No zones have been published yet.");
+  const current = gettext("Version {number} is live.", { number: inForce });
   if (loaded === inForce) return current;
   return [gettext("You are editing version {number}.", { number: loaded }), current].join(" ");
 }
@@ -115,7 +115,7 @@ async function send(validateOnly) {
   if (validateOnly)
     say([
       ...repairs.map((repair) => gettext("Repaired: {repair}", { repair })),
-      ...(changes.length ? changes : [gettext("These zones equal those in force.")]),
+      ...(changes.length ? changes : [gettext("No changes from the live zones.")]),
     ]);
   else {
     await load("0");
@@ -172,7 +172,7 @@ $("zones-previous").addEventListener(
   "click",
   attempt(async () => {
     await load(previous);
-    say(gettext("This is an earlier version. Check it to see what would change."));
+    say(gettext("This is an earlier version. Select Check to see what would change."));
   }),
 );
 $("zones-check").addEventListener(

@@ -24,11 +24,11 @@ def test_every_kind_of_event_in_a_history_has_a_sentence() -> None:
     [
         (
             {"job_rated": {"rating": {"rater": "ACTOR_CLIENT", "rater_id": "ann", "rated_id": "bo", "stars": 4}}},
-            "Client ann rated courier bo with 4 of 5 stars.",
+            "Client ann rated courier bo 4 out of 5.",
         ),
         (
             {"review_statement_added": {"person_id": "ann", "statement": "I was there"}},
-            "A review got a statement from ann: “I was there”",
+            "A statement from ann was added to a review: “I was there”",
         ),
     ],
 )

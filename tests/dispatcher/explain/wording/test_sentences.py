@@ -112,12 +112,12 @@ def test_the_log_holds_reasons_and_readers_get_only_their_sentences(size: Size) 
 
 
 def test_what_a_reviewer_wrote_stays_as_it_is() -> None:
-    written = "the job waited 90 s for a courier"
+    written = "it took 90 s to find a courier"
     rating = rating_pb.Rating(job_id="j", stars=1, cause=policy_pb.EXCLUSION_CAUSE_REVIEW, excluded_because=written)
     assert sentences.explain_rating(rating, GERMAN).endswith(f"zählt nicht: „{written}“.")
     rating.cause = policy_pb.EXCLUSION_CAUSE_LATE_ASSIGNMENT
     rating.why.CopyFrom(build_reason(types_pb.REASON_CODE_LATE_ASSIGNMENT, Value(count=90)))
-    assert sentences.explain_rating(rating, GERMAN).endswith("Der Auftrag hat 1 min 30 s auf einen Kurier gewartet.")
+    assert sentences.explain_rating(rating, GERMAN).endswith("Die Suche nach einem Kurier hat 1 min 30 s gedauert.")
 
 
 def test_lateness_shows_in_minutes() -> None:
@@ -129,11 +129,11 @@ def test_a_review_that_changes_nothing_says_so_to_the_person_and_to_operators() 
     good = policy_pb.STANDING_LEVEL_GOOD
     change = rating_pb.StandingChange(person_id="bo", before=good, after=good, decided_by="ria", reason="all is well")
     assert sentences.explain_standing(change) == (
-        "The status of your account stays the same: good standing. Decided by ria, who wrote: “all is well”"
+        "Your account status hasn't changed (good standing). Decided by ria, who wrote: “all is well”"
     )
     event = events_pb.Event(standing_changed={"change": change})
     assert (
-        "bo stays the same: good standing."
+        "bo is unchanged (good standing)."
         in build_timeline_entry(event, Narrator(MarketHarness().market, ENGLISH)).sentence
     )
 

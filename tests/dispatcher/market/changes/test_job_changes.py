@@ -377,8 +377,8 @@ def test_every_step_of_a_change_is_a_decision_that_can_be_contested() -> None:
     fare, pay, outcome = (one.sentence for one in found)
     assert "Your new fare is" in fare
     assert "Your new pay is" in pay
-    assert "declining has no consequences" in pay
-    assert "The job stays as it was" in outcome
+    assert "no penalty for declining" in pay
+    assert "The job stays the same" in outcome
 
 
 PLACES = st.sampled_from([HERE, THERE, FIRST, ELSEWHERE, NEXT_DOOR, NEAR_EAST])

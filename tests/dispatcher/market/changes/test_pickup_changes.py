@@ -155,7 +155,7 @@ def test_a_courier_en_route_agrees_first_and_is_paid_for_the_longer_way() -> Non
     metres = harness.job().pickup_distance_metres
     change = ask(harness, NORTH)
     assert state_of(accept(harness, change)) == "ASKED"
-    assert "The pickup moves by" in sentences.explain_change_request(change, ENGLISH.in_zone(UTC))
+    assert "from the original one" in sentences.explain_change_request(change, ENGLISH.in_zone(UTC))
     job = answer(harness, change)
     (paid,) = way_lines(job.pay)
     assert job.pay.total.minor_units == MarketHarness().place(pickup=NORTH).pay.total.minor_units + paid

@@ -162,7 +162,7 @@ def test_the_courier_can_read_the_reason_and_contest_the_end() -> None:
     in_force = queries.policy(harness.market)
     decision = explain(event, of_courier.decision_id, "bo", in_force)
     assert "At fault: courier" in decision.sentence
-    assert "the courier has picked up the job, and their phone has been silent since" in decision.sentence
+    assert "the courier made the pickup, but their phone has been unreachable since" in decision.sentence
     assert "You get" in decision.sentence
     assert "You pay" in explain(event, of_client.decision_id, "ann", in_force).sentence
     harness.do(

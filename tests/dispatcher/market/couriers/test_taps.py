@@ -151,7 +151,7 @@ def test_two_hours_without_a_sign_of_work_are_marked_and_not_cut(on_break, works
     shift = day.last_shift()
     assert (shift.worked.seconds, shift.needs_check) == (600 + (0 if on_break else quiet_s), is_marked)
     decision = explain(event, event.courier_offline.decision_id, "bo", queries.policy(day.market))
-    assert ("no sign of work" in decision.sentence, decision.HasField("contest_by_time")) == (is_marked, True)
+    assert ("No activity was" in decision.sentence, decision.HasField("contest_by_time")) == (is_marked, True)
 
 
 @pytest.mark.parametrize(("tap_h", "paid_h", "by_taps_h"), [(4, 4, 4), (13, 12, 13)])

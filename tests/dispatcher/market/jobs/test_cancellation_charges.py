@@ -102,4 +102,4 @@ def test_the_fee_needs_the_clients_fault_has_no_tax_and_is_explained() -> None:
     assert (job.money.fare_minor_units, job.money.tax_minor_units) == (400, 0)
     assert job.money.pay_minor_units == job.pay.total.minor_units
     decision = explain(event, event.job_failed.decision_id, "ann", policy.load("plain"))
-    assert "at least the cancellation fee" in decision.sentence
+    assert "the minimum charge is the cancellation fee" in decision.sentence

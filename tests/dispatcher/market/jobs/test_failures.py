@@ -77,7 +77,7 @@ def test_client_and_courier_each_see_the_calculation_of_their_own_amount() -> No
     in_force = policy_pb.Policy()
     said = {who: explain(event, decision_id, who, in_force).sentence for who in ("ann", "bo")}
     assert "1 of 3 stops × $4.50 (3 stops × $1.50): $1.50" in said["ann"]
-    assert "The pay stays the same. You get" in said["bo"]
+    assert "Your pay stays the same. You get" in said["bo"]
     assert "$4.50" not in said["bo"]
 
 

@@ -76,13 +76,13 @@ def test_a_plan_that_breaks_constraints_needs_their_acceptance_by_name() -> None
     harness = MarketHarness()
     harness.online(at=FAR)
     harness.place()
-    with pytest.raises(WrongState, match="too long") as refused:
+    with pytest.raises(WrongState, match="too far away") as refused:
         assign(harness)
     names = refused.value.metadata["constraints"].split(", ")
     assert "reach" in names
     event = assign(harness, accepted_violations=frozenset(names))[0]
     assert any(
-        "too long" in text for text in copy_with_sentences(event).operator_acted.intervention.accepted_violations
+        "too far away" in text for text in copy_with_sentences(event).operator_acted.intervention.accepted_violations
     )
 
 
@@ -90,7 +90,7 @@ def test_no_operator_can_overload_a_vehicle() -> None:
     harness = MarketHarness()
     harness.online(capacity=types_pb.Load(persons=1))
     harness.place(load=types_pb.Load(persons=3))
-    with pytest.raises(WrongState, match="2 more persons"):
+    with pytest.raises(WrongState, match=r"not enough seats \(2 short\)"):
         assign(harness, accepted_violations=frozenset({"capacity_persons"}))
 
 
@@ -174,7 +174,7 @@ def test_an_unassigned_job_waits_again_and_the_courier_is_not_at_fault() -> None
     events = harness.do(intervention("unassign_job", "job", **BY))
     assert (harness.state(), harness.courier_state()) == ("QUEUED", "FREE")
     released = next(event.job_released for event in events if event.HasField("job_released"))
-    assert (released.fault, format_record_reason(released)) == (job_pb.FAULT_NOBODY, "an operator decided it")
+    assert (released.fault, format_record_reason(released)) == (job_pb.FAULT_NOBODY, "this was an operator's decision")
 
 
 def test_a_job_on_board_cannot_change_its_courier() -> None:
@@ -253,7 +253,8 @@ def test_everybody_concerned_gets_an_explanation_and_no_courier_learns_of_anothe
     assert found == {
         "bo": "An operator gave job job to another courier. Reason: the client is ill",
         "ann": "An operator gave job job to another courier. Reason: the client is ill",
-        "di": "An operator chose the courier of job job. You agreed: on the phone at 9:12. Reason: the client is ill",
+        "di": "An operator chose the courier for job job. How you agreed: on the phone at 9:12. "
+        "Reason: the client is ill",
     }
 
 

@@ -135,11 +135,11 @@ def test_the_history_says_that_the_operator_chose_and_how_the_courier_agreed() -
     events = harness.do(intervention("reassign_job", "job", assignment=TO_ED, **OLU))
     history = " ".join(describe_event(event, event.WhichOneof("body"), Narrator(harness.market)) for event in events)
     assert "courier bo was released from the job" in history
-    assert "It concerns courier ed. The courier agreed: “on the phone”." in history
+    assert "This affects courier ed. The courier agreed: “on the phone”." in history
     assert "chosen by an operator" in history
-    assert "operator olu moved the job to another courier." in history
-    assert "courier ed has the job, as agreed with the operator." in history
-    assert (history.count("an operator decided it"), history.count("offer")) == (1, 0)
+    assert "operator olu reassigned the job to another courier." in history
+    assert "courier ed took the job, as agreed with the operator." in history
+    assert (history.count("this was an operator's decision"), history.count("offer")) == (1, 0)
 
 
 @pytest.mark.parametrize(

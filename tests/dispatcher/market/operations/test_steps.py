@@ -216,11 +216,11 @@ def test_a_job_does_not_return_to_a_courier_who_has_been_erased() -> None:
 @pytest.mark.parametrize(
     ("step", "more", "sentence"),
     [
-        ("TRY_AGAIN", {}, "chose a second attempt"),
-        ("TRY_AGAIN", {"place": place_at(MIDDLE)}, "chose to deliver job job to another address."),
-        ("RETURN", {}, "chose to return the goods of job job."),
-        ("RETURN", {"place": place_at(MIDDLE)}, "chose to return the goods of job job to another address."),
-        ("FAILED", {}, "ended job job without a return."),
+        ("TRY_AGAIN", {}, "arranged a second delivery attempt"),
+        ("TRY_AGAIN", {"place": place_at(MIDDLE)}, "redirected job job to a different address."),
+        ("RETURN", {}, "arranged a return for job job."),
+        ("RETURN", {"place": place_at(MIDDLE)}, "arranged a return to a different address for job job."),
+        ("FAILED", {}, "ended job job without having the goods returned."),
     ],
 )
 def test_the_courier_reads_what_the_desk_chose_after_nobody_was_there(step: str, more: dict, sentence: str) -> None:
@@ -232,5 +232,5 @@ def test_the_courier_reads_what_the_desk_chose_after_nobody_was_there(step: str,
         )
         return sentences.explain_intervention(events[0].operator_acted)
 
-    assert "recorded a step" in explained("FAILED", nobody_there=True)
+    assert "recorded progress" in explained("FAILED", nobody_there=True)
     assert sentence in explained(step, **more)

@@ -150,7 +150,9 @@ def test_an_account_is_settled_in_parts_and_earnings_stay(person_id: str, releas
     assert abs(balances(harness)[person_id]) == owed - 100
     (key,) = find_decisions(harness.log[-1])
     sentence = explain(harness.log[-1], key.decision_id, person_id, queries.policy(harness.market)).sentence
-    did = "wrote off $1.00 of your account" if release else "settled $1.00 of your account: T-1"
+    did = (
+        "wrote off $1.00 of your balance" if release else "recorded a payment of $1.00 on your account (reference: T-1)"
+    )
     account = "fares. You owed" if person_id == "ann" else "pay. You were owed"
     assert sentence == f"An operator {did}. Account: {account} this amount. Reason: end of the month"
     with pytest.raises(InvalidField, match=", the amount that can be settled"):

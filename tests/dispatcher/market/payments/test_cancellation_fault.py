@@ -106,7 +106,7 @@ def test_a_parked_courier_can_read_why_a_postponement_paid_them_nothing(parked_s
 
     (released,) = [event.job_released for event in bench.log if event.HasField("job_released")]
     assert bench.balances()[0] == 0
-    assert "no nearer" in decision_of(bench, released.decision_id, "bo").sentence
+    assert "won't be paid" in decision_of(bench, released.decision_id, "bo").sentence
     bench.check_replays()
 
 
@@ -160,7 +160,7 @@ def test_the_fee_follows_the_live_eta_and_the_pay_follows_the_approach(
 
     assert (bench.balances(), bench.held()) == ((pay, fee), COMPENSATION if metres < 0 else 0)
     (cancelled,) = [event.job_cancelled for event in bench.log if event.HasField("job_cancelled")]
-    assert ("no nearer" in decision_of(bench, cancelled.decision_id, "bo").sentence) == (not metres)
+    assert ("won't be paid" in decision_of(bench, cancelled.decision_id, "bo").sentence) == (not metres)
     bench.check_replays()
 
 

@@ -193,7 +193,7 @@ def test_the_rider_can_contest_where_the_ride_ended() -> None:
 
     decision = decision_of(bench, change.change_id, "ann")
     assert "$20.00" in decision.sentence
-    assert "It was $14.00." in decision.sentence
+    assert "It was $14.00 before." in decision.sentence
     contest(bench, decision, person_id="ann")
     assert [review.subject_id for review in bench.reviews()] == ["ann"]
 

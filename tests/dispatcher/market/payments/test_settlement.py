@@ -448,8 +448,8 @@ def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> Non
     first, second = harness.reviews()
     flag = decision_of(harness, first.decision_id)
     assert flag.sentence == (
-        "Money for job job is held, because the phone's positions do not show 1.4 km of the trip. Held pay: $5.77. "
-        "A human will check it, and decide whether you get the money."
+        "A payment for job job is on hold because GPS data doesn't confirm 1.4 km of the trip. Pay on hold: $5.77. "
+        "A reviewer will check this and decide whether you get the money."
     )
     harness.do(Command(commands.ContestDecision(decision=flag, person_id="bo", statement="flat tyre")))
     assert first.statement.endswith("“overturned” releases the money, and “upheld” refuses it.\n\nflat tyre")
@@ -462,7 +462,7 @@ def test_each_held_pay_has_its_own_review_in_which_the_courier_is_heard() -> Non
 def test_a_client_can_contest_an_expense() -> None:
     harness = picked_up(toll=500)
     decision = decision_of(harness, harness.log[-1].expense_added.decision_id, "ann")
-    assert decision.sentence == "The courier has added an expense to job job: toll. You pay $5.00."
+    assert decision.sentence == "The courier added an expense to job job: toll. You pay $5.00."
     decide(harness, contest(harness, decision, person_id="ann"), outcome=OVERTURNED, compensation_minor_units=500)
     assert harness.balances() == (500, 0)
 

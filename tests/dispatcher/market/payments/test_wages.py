@@ -146,7 +146,7 @@ def test_the_notice_says_how_each_person_is_paid() -> None:
     harness = employing()
     harness.do(Command(SetProfileRequest(person_id="cy", hourly_wage=0), caller_id="olu"))
     bo, cy = (" ".join(build_short_notice(queries.policy_for(harness.market, name))) for name in ("bo", "cy"))
-    assert ["by the hour: $36.00" in text for text in (bo, cy)] == [True, False]
+    assert ["You earn $36.00 an hour" in text for text in (bo, cy)] == [True, False]
     assert ["each ride pays" in text for text in (bo, cy)] == [False, True]
 
 

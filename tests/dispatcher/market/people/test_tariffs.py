@@ -33,7 +33,7 @@ def test_it_sets_only_the_fare_of_this_client_and_kind_and_the_decision_says_so(
     other = harness.place("other", "cy")
     own = harness.place()
     sentence = explain(harness.log[-1], own.price_decision_id, "ann", queries.policy(harness.market)).sentence
-    assert sentence.endswith("The rates are from version 1 of your own tariff.")
+    assert sentence.endswith("Your custom rates apply (version 1).")
     assert (own.fare.total.minor_units, own.pay) == (450, other.pay)
     assert other.fare.total.minor_units > 450
     parcels = [harness.place(name, name, kind=types_pb.JOB_KIND_DELIVERY) for name in ("ann", "cy")]

@@ -177,7 +177,7 @@ def test_an_outage_during_the_job_excludes_the_rating() -> None:
     harness.progress("COMPLETED")
     rating = rate(harness, 1)
     assert rating.cause == policy_pb.EXCLUSION_CAUSE_APP_FAULT
-    assert "away for 1 min 30 s" in format_record_reason(rating)
+    assert "down for 1 min 30 s" in format_record_reason(rating)
     harness.serve("after")
     assert rate(harness, 1, job_id="after").cause == policy_pb.EXCLUSION_CAUSE_UNSPECIFIED
     assert Market.restore(harness.market.snapshot()).snapshot() == harness.market.snapshot()

@@ -25,7 +25,8 @@ def test_a_rule_opens_a_review_without_other_consequences() -> None:
     assert level(harness) is Level.UNDER_REVIEW
     assert (change.rule, change.decided_by, change.count) == ("strict", "", 2)
     assert change.value < change.threshold == 4.5
-    assert "rule 'strict'" in review.statement
+    assert review.statement == describe_standing_rule(change)
+    assert "is below 4.5" in review.statement
     assert harness.courier_state() == "FREE"
     harness.serve("more")
     assert harness.state("more") == "COMPLETED"
@@ -38,7 +39,7 @@ def test_a_score_below_the_threshold_has_no_effect_while_chance_explains_it() ->
     assert level(harness) is Level.GOOD  # 4.006 + 1.645 / √10.1 = 4.523
     rated(harness, 4, 1, start=10)
     sentence = describe_standing_rule(queries.account(harness.market, "bo").change)
-    assert "4.01 from 11 ratings is below 4.5, even with 0.49 stars added to allow for chance" in sentence
+    assert "4.01, based on 11 ratings, is below 4.5, even allowing a margin of error of 0.49 stars" in sentence
 
 
 def test_a_log_of_stricter_rules_keeps_its_counted_stars_and_its_watch_ends_at_the_next_start() -> None:
@@ -140,7 +141,7 @@ def test_given_up_jobs_count_as_a_share_of_accepted_jobs() -> None:
         harness.do(Command(CancelJobRequest(job_id=f"job-{number}", client_id="ann")))
         harness.wait(0)
     assert level(harness) is Level.WATCH
-    assert "given up before the pickup" in describe_standing_rule(queries.account(harness.market, "bo").change)
+    assert "abandoned before pickup" in describe_standing_rule(queries.account(harness.market, "bo").change)
 
 
 def test_two_safety_reports_within_weeks_open_a_review_and_one_does_not() -> None:

@@ -85,7 +85,7 @@ def test_no_sentence_about_the_jobs_of_an_employee_has_an_amount_of_zero_or_an_e
         explain(event, key.decision_id, key.person_id, rules) for event in harness.log for key in find_decisions(event)
     )
     sentences = [decision.sentence for decision in decisions]
-    assert sentences.count("You are paid by the hour, so this job has no pay of its own.") == 2
+    assert sentences.count("You're paid by the hour, so there's no separate pay for this job.") == 2
     assert not [sentence for sentence in sentences if re.search(r"\$0\.00|: \.", sentence)]
 
 

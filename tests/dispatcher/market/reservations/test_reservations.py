@@ -77,9 +77,7 @@ def test_the_timeline_names_the_reservation_as_the_reason_for_the_offer():
     until_pickup(harness, HOUR)
     confirm(harness)
     (made,) = [one for one in until_pickup(harness, 10 * MINUTE) if one.HasField("offer_made")]
-    assert build_timeline_entry(made, Narrator(harness.market)).sentence.endswith(
-        "from the pickup: the courier had reserved the job."
-    )
+    assert build_timeline_entry(made, Narrator(harness.market)).sentence.endswith(". The courier had reserved the job.")
 
 
 def test_the_offer_ahead_of_time_is_complete_and_leaves_time_to_answer():
@@ -222,13 +220,13 @@ def test_couriers_get_no_job_that_makes_them_late_for_a_reserved_one():
     harness.round()
     assert harness.state("long") == "QUEUED"
     wait = harness.market.explain_wait("long", PositionDelta.none(), harness.now)
-    assert "would be late for a job that they have reserved" in wait.sentence
+    assert "would be late for a reserved or planned job" in wait.sentence
     harness.place("short", pickup=HERE, dropoff=(40.7505, -73.9805))
     harness.round()
     (offer,) = queries.offers(harness.market).values()
     assert offer.jobs[0].job_id == "short"
     assert offer.reserved_pickup_time == harness.job().stops[0].after
-    assert "You reach the job that you have reserved for" in sentences.explain_offer(offer, ENGLISH.in_zone(UTC))
+    assert "You'll still be on time for your reserved job" in sentences.explain_offer(offer, ENGLISH.in_zone(UTC))
 
 
 def test_nobody_reserves_two_jobs_that_overlap():
@@ -303,9 +301,10 @@ def test_an_operator_reads_the_whole_story_of_a_reserved_job():
         for event in harness.log
         if "job" in get_history_job_ids(event, body_of(event))
     )
-    assert "Courier bo can reserve the job for" in story
-    assert "Courier bo reserved the job. The market asked courier bo to confirm by" in story
-    assert "Courier bo no longer has the job reserved: the courier did not confirm it in time." in story
+    assert "Courier bo has until" in story
+    assert "to reserve the job for" in story
+    assert "Courier bo reserved the job. Courier bo was asked to confirm by" in story
+    assert "Courier bo's reservation ended because the courier didn't confirm in time." in story
 
 
 def test_the_log_check_finds_a_job_that_two_couriers_have_reserved():
@@ -341,7 +340,7 @@ def test_the_courier_learns_why_the_market_gave_the_job_to_others():
     reserved(harness)
     (ended,) = [one for one in until_pickup(harness, 40 * MINUTE) if one.HasField("reservation_ended")]
     decision = explain(ended, ended.reservation_ended.decision_id, "bo", policy_pb.Policy())
-    assert "because you did not confirm it in time. This has no other consequence for you." in decision.sentence
+    assert "because you didn't confirm it in time. This doesn't affect you in any other way." in decision.sentence
 
 
 def test_clients_see_that_a_courier_has_agreed_but_not_who():

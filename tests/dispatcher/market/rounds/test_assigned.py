@@ -113,7 +113,7 @@ def test_others_still_get_offers_and_a_proposal_is_explained_and_ends_with_the_s
     assert [offer.courier_id for offer in offers(harness)] == ["cy"]
     reruns.after_event(Market.replay(before), before[-1], harness.log[len(before)])
     assert reruns.results[0].verified
-    assert "proposed you" in reruns.build_response().sentence
+    assert "You were suggested" in reruns.build_response().sentence
     harness.do(Command(GoOfflineRequest(courier_id="bo")))
     assert not list(queries.proposals(harness.market))
 

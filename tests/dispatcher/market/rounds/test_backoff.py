@@ -144,7 +144,7 @@ def test_every_preset_publishes_how_the_wait_grows() -> None:
         paths = {row.path for row in document.list_parameters(policy.load(name))}
         assert {"offers.backoff.growth", "offers.backoff.least", "offers.backoff.most"} <= paths
     public = format_policy_document(policy.load("plain"))
-    assert "offered to you again after 5 min at the earliest. Each time the wait becomes 2 times as long" in public
+    assert "offered to you again for at least 5 min. Each time this happens again, the wait is 2 times" in public
 
 
 def test_a_snapshot_keeps_the_count() -> None:

@@ -83,7 +83,7 @@ def test_the_round_and_its_explanations_use_the_same_limit(case, margin_s) -> No
 
     waiting = harness.market.explain_wait("job", PositionDelta.none(), harness.now)
     assert waiting.couriers_eligible == is_within
-    assert ("1 likely to get a nearer ride soon" in waiting.sentence) != is_within
+    assert ("1 likely to get a closer ride soon" in waiting.sentence) != is_within
 
     harness.round()
     assert harness.state() == ("OFFERED" if is_within else "QUEUED")
@@ -93,7 +93,7 @@ def test_the_round_and_its_explanations_use_the_same_limit(case, margin_s) -> No
 def test_couriers_are_told_the_rule() -> None:
     harness = market(0, 0, 0)
     assert not is_offered(harness, 600)
-    assert why(harness, "bo").sentence == f"You were not compared: {RULE}."
+    assert why(harness, "bo").sentence == f"You weren't considered because {RULE}."
     assert "waiting for a closer ride" in " ".join(build_short_notice(policy.load("rides")))
 
 

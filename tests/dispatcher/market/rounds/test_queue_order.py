@@ -213,5 +213,5 @@ def test_the_public_policy_says_when_couriers_lose_their_place() -> None:
     free = format_policy_document(patient())
     costly = format_policy_document(patient(2))
     assert "You keep your place when you decline an offer." in free
-    assert "After declining 2 offers of a queue zone's jobs, you move to the end." in costly
-    assert "After 3 offers in a row without an answer, you move to the end." in costly
+    assert "If you decline 2 offers from a queue zone, you go to the back of the queue." in costly
+    assert "If you miss 3 offers in a row, you go to the back of the queue." in costly

@@ -87,13 +87,13 @@ def test_couriers_and_operator_but_no_client_learn_that_a_job_is_planned(solver:
     harness.place(kind=types_pb.JOB_KIND_DELIVERY, pickup_after=timestamp(START + 600 * SECOND))
     first, second = (build_timeline_entry(harness.round()[0], Narrator(harness.market)) for _ in range(2))
     assert (first.job_ids, second.job_ids) == (["job"], [])
-    assert first.sentence.startswith("A round planned a courier")
-    assert "the job was planned for you in 2" in why(harness, "bo").sentence
+    assert first.sentence.startswith("A courier was lined up")
+    assert "the job was planned for you (2×)" in why(harness, "bo").sentence
     other = why(harness, "far").rounds[-1]
     assert other.sentence.endswith("planned for another courier.")
     assert not other.chosen_cost
     asked = "job", PositionDelta.none(), harness.now
-    assert harness.market.explain_wait(*asked, for_client=False).sentence.startswith("A courier is planned")
+    assert harness.market.explain_wait(*asked, for_client=False).sentence.startswith("A courier is lined up")
     assert harness.market.explain_wait(*asked, for_client=True).sentence == "2 of 2 couriers can take this job."
     harness.do(Command(GoOfflineRequest(courier_id="bo")))
     assert "planned" not in harness.market.explain_wait(*asked).sentence

@@ -47,7 +47,7 @@ def test_each_filter_counts_the_couriers_that_it_removes() -> None:
         offer_pb.ELIGIBILITY_FILTER_VEHICLE: 1,
         offer_pb.ELIGIBILITY_FILTER_SKILLS: 1,
     }
-    assert found.sentence.startswith("No courier can take this job. Left out: 2 ")
+    assert found.sentence.startswith("No courier can take this job. Ruled out: 2 ")
 
 
 def test_the_explanation_follows_the_language() -> None:
@@ -60,7 +60,7 @@ def test_the_explanation_follows_the_language() -> None:
 def test_the_explanation_says_how_many_couriers_can_take_the_job() -> None:
     harness = MarketHarness(policy.load("shared"))
     harness.place("job")
-    assert explained(harness).sentence == "No courier is free or has room."
+    assert explained(harness).sentence == "No couriers are free or have room for another job."
     harness.online("bo")
     assert "1 of 1 couriers can take this job" in explained(harness).sentence
 
@@ -76,4 +76,4 @@ def test_a_job_that_does_not_wait_is_refused() -> None:
 def test_a_wait_is_explained_in_a_market_without_couriers(preset: str) -> None:
     harness = MarketHarness(policy.load(preset))
     harness.place()
-    assert "No courier is free" in explained(harness).sentence
+    assert "No couriers are free" in explained(harness).sentence

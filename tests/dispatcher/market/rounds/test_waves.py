@@ -151,7 +151,7 @@ def test_couriers_learn_that_others_have_the_offer_but_not_who() -> None:
     assert (shown.wave_size, list(shown.wave_offer_ids)) == (3, [])
     made = next(event for event in harness.log if event.offer_made.offer.offer_id == offer.offer_id)
     decision = explain(made, offer.offer_id, "cy", queries.policy(harness.market))
-    assert "3 couriers got this offer at the same time, and the first to accept gets the job" in decision.sentence
+    assert "This offer went to 3 couriers at once, and the first to accept gets the job" in decision.sentence
 
 
 def test_only_couriers_without_an_offer_get_a_decision_not_to_offer_them_the_job() -> None:

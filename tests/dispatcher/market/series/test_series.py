@@ -136,7 +136,7 @@ def test_a_job_that_cannot_be_placed_is_reported_and_the_series_continues() -> N
     assert "market square" in missed.reason
     entry = build_timeline_entry(events[0], Narrator(harness.market))
     assert list(entry.job_ids) == ["run"]
-    assert entry.sentence.startswith("The market could not place the job for 2023-11-15 12:45:00 UTC. Reason: ")
+    assert entry.sentence.startswith("The job for 2023-11-15 12:45:00 UTC couldn't be created. Reason: ")
     harness.do(Command(SetZonesRequest(geojson="", operator_id="olu")))
     harness.wait(DAY)
     assert pickups(harness) == ["Thu 11-16 07:45"]

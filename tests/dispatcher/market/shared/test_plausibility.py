@@ -184,7 +184,7 @@ def test_the_courier_is_notified_and_can_add_a_statement() -> None:
     ((person, message),) = build_messages(AppliedEvent(event=event, kind="progress_flagged", jobs=(), courier=None))
     sent = message.notice
     assert (person, sent.decision_id) == ("bo", event.progress_flagged.decision_id)
-    assert "A human will check it." in sent.text
+    assert "A reviewer will check this." in sent.text
     (key,) = find_decisions(event)
     decision = explain(event, key.decision_id, "bo", queries.policy(harness.market))
     assert (decision.kind, decision.decider) == (transparency_pb.DECISION_KIND_FLAG, transparency_pb.DECIDER_RULE)
@@ -253,9 +253,7 @@ def test_the_reviewer_reads_every_flag_and_is_involved_in_none_of_the_jobs() -> 
     assert "Job job was reported" in review.statement
     assert "Job second was reported" in review.statement
     *_, added = (event for event in harness.log if event.HasField("review_statement_added"))
-    assert build_timeline_entry(added, Narrator(harness.market)).sentence.startswith(
-        "The market added a flagged report of "
-    )
+    assert build_timeline_entry(added, Narrator(harness.market)).sentence.startswith("A flagged report from ")
     for client in ("ann", "ben"):
         with pytest.raises(NotYours, match="in which you were involved"):
             harness.do(Command(ClaimReviewRequest(reviewer_id=client, review_id=review.review_id)))

@@ -115,7 +115,7 @@ def test_the_notice_says_that_it_is_a_hint() -> None:
     ((courier_id, message),) = build_messages(AppliedEvent(event=event, kind="nudge_sent", jobs=(), courier=None))
     assert courier_id == "bo"
     assert message.notice.nudge == event.nudge_sent.nudge
-    assert "staying has no consequences" in message.notice.text
+    assert "no penalty for staying put" in message.notice.text
 
 
 def test_nudges_survive_a_snapshot() -> None:

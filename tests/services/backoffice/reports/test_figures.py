@@ -66,7 +66,7 @@ def test_a_public_document_describes_no_group_of_fewer_than_ten(crews) -> None:
         groups = list(groups_in(json.loads(content)["figures"]))
         assert all(group["people"] >= 10 for group in groups)
         assert bool(groups) == (kind is not ReportKind.NOTICE and earners >= 10)
-        assert (b"Pay by line" in content) == (kind is not ReportKind.AUTHORITY and earners >= 10)
+        assert (b"Pay breakdown" in content) == (kind is not ReportKind.AUTHORITY and earners >= 10)
         assert b"rider-" not in content
 
 
@@ -147,7 +147,7 @@ def test_no_importance_is_claimed_for_a_solver_that_ignores_the_parameters_or_fo
     assert report(market.log, ReportKind.NOTICE).figures.terms
     market.policy.matching.weights.pickup_time = 2
     market.do(Command(SetPolicyRequest(policy=market.policy, operator_id="olu")))
-    assert b"is not measured" in render_file(report(market.log, ReportKind.NOTICE), "html", "en")
+    assert b"could not be measured" in render_file(report(market.log, ReportKind.NOTICE), "html", "en")
 
 
 def test_the_notice_names_the_contact_and_an_announced_change_until_it_takes_effect() -> None:
@@ -165,7 +165,7 @@ def test_the_notice_names_the_contact_and_an_announced_change_until_it_takes_eff
     before = render_file(report(market.log, ReportKind.NOTICE), "html", "en").decode()
     market.wait(86_401)
     after = render_file(report(market.log, ReportKind.NOTICE), "html", "en").decode()
-    assert "ask: Desk &lt;b&gt;3" in before
+    assert "contact: Desk &lt;b&gt;3" in before
     assert before.index("takes effect on Nov 15, 2023") < before.index("$7.77")
     assert "$7.77" in after
     assert "policy takes effect" not in after

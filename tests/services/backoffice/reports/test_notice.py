@@ -91,7 +91,9 @@ def after_an_offer() -> MarketHarness:
 def test_the_table_has_the_weights_of_rounds_and_the_short_form_ranks_as_it_does() -> None:
     blocks = blocks_of(report(after_an_offer().log, ReportKind.NOTICE))
     weights = {row[0]: row[1] for row in rows_of(blocks, "Measured importance")}
-    assert (weights["extra driving"], weights["arrival after a promised time"]) == ("0.47", "0.3, and 1500 s a stop")
+    assert "adds 28.2 seconds" in weights["extra driving"]
+    assert "adds 18 seconds" in weights["late arrival"]
+    assert "late adds 1500 seconds" in str(blocks)
     assert f"in this order: {', '.join([*weights][:2])}" in str(blocks)
 
 
@@ -102,7 +104,7 @@ def test_offers_from_before_a_floor_changed_a_weight_are_not_measured() -> None:
     harness.do(Command(SetPolicyRequest(policy=chosen, operator_id="olu")))
     found = report(harness.log, ReportKind.NOTICE)
     assert not found.figures.terms
-    assert "extra driving × 0.02" in str(blocks_of(found))
+    assert "extra driving adds 1.2 seconds" in str(blocks_of(found))
 
 
 def test_an_announced_change_is_listed_even_if_no_sentence_changes() -> None:
@@ -136,8 +138,8 @@ def test_a_draft_names_the_one_parameter_that_falls_short_of_the_directive(kind:
 @pytest.mark.parametrize(
     ("text", "day", "words", "warns"),
     [
-        ('extends = "nyc-tlc"', "2025-02-28", "last known day", False),
-        ('extends = "nyc-tlc"', "2025-03-01", "last known day", True),
+        ('extends = "nyc-tlc"', "2025-02-28", "out of date", False),
+        ('extends = "nyc-tlc"', "2025-03-01", "out of date", True),
         ('extends = "city"\nemployment.hourly_wage = 1650', "2026-01-01", "hourly_wage", False),
         ('extends = "city"\nemployment.hourly_wage = 1649', "2026-01-01", "hourly_wage", True),
     ],

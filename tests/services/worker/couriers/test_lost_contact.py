@@ -77,7 +77,7 @@ async def test_a_lost_phone_opens_a_task_and_the_policy_ends_its_job(serve) -> N
         job = (await watch.read()).job
         assert (job.state, job.ended_by) == (job_pb.JOB_STATE_FAILED, job_pb.ACTOR_RULE)
         assert job.fault == job_pb.FAULT_NOBODY
-        assert "silent since" in job.fault_reason
+        assert "unreachable since" in job.fault_reason
         assert (job.money.fare_minor_units, job.money.pay_minor_units) == (0, job.pay.total.minor_units)
         assert await market.attention(LOST) == []
         courier = (await market.couriers.GetCourier(courier_pb.GetCourierRequest(courier_id="bo"))).courier

@@ -48,7 +48,7 @@ async def test_a_late_delivery_waits_for_the_desk_and_then_counts(pool, postgres
             assert (await market.couriers.ReportProgress(report)).waits_for_desk
 
         (item,) = await market.attention(oversight_pb.ATTENTION_KIND_LATE_REPORT)
-        assert "Cash taken: $35.00" in item.sentence
+        assert "Cash collected: $35.00" in item.sentence
         if kind == transparency_pb.INTERVENTION_KIND_CANCEL_JOB:
             async with AsyncRiderClient(f"127.0.0.1:{market.port}", "shop", WALLET.token("client", "shop")) as shop:
                 assert "late report" in (await shop.erase_my_data()).postponed.reason

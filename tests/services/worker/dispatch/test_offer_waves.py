@@ -68,7 +68,7 @@ async def test_the_fastest_of_three_couriers_gets_the_job_and_the_others_get_the
 
         question = transparency_pb.ExplainNoOfferRequest(job_id=job_id, courier_id="bo")
         answer = await market.transparency.ExplainNoOffer(question, metadata=caller("courier", "bo"))
-        assert answer.sentence == "The job was offered to you, and another courier accepted it first."
+        assert answer.sentence == "The job was offered to you, but another courier accepted it first."
 
         await market.jobs.PlaceJob(place_request("ann", HERE, 2))
         await market.round()

@@ -122,7 +122,7 @@ async def test_an_operator_completes_a_job_whose_phone_died_before_the_pickup(se
 
         kind = transparency_pb.INTERVENTION_KIND_COMPLETE_JOB
         preview = operations_pb.InterveneRequest(**BY, kind=kind, job_ids=[job_id], preview=True)
-        assert "gets the job back" in (await market.operations.Intervene(preview)).results[0].effects[0]
+        assert "will get the job back" in (await market.operations.Intervene(preview)).results[0].effects[0]
 
         in_german = (*caller("operator", "olu"), ("accept-language", "de"))
         preview.kind = transparency_pb.INTERVENTION_KIND_CANCEL_JOB

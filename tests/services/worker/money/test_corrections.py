@@ -114,7 +114,10 @@ async def test_the_courier_reads_what_has_changed_and_can_contest_it(coop) -> No
         event = (await here.market.log())[-2]
         key = next(key for key in find_decisions(event) if key.person_id == "bo")
         decision = explain(event, key.decision_id, "bo", queries.policy(here.market.host.market))
-        assert decision.sentence == "An operator corrected the cash of job job-1 from $35.00 to $0.00. Reason: agreed"
+        assert (
+            decision.sentence
+            == "An operator corrected the cash collected for job job-1 from $35.00 to $0.00. Reason: agreed"
+        )
         assert decision.HasField("contest_by_time")
 
 

@@ -118,7 +118,7 @@ async def test_the_client_refunds_a_toll_and_the_statement_shows_it(pool, postgr
 
         statement = await market.pay.GetStatement(pay_pb.GetStatementRequest(worker_id=bo.courier_id))
         (line,) = (line for line in statement.lines if line.kind == types_pb.PRICE_LINE_KIND_EXPENSE)
-        assert (line.minor_units, line.job_id, line.rule) == (450, job.job_id, "toll, refunded by the client")
+        assert (line.minor_units, line.job_id, line.rule) == (450, job.job_id, "toll, reimbursed by the client")
         assert statement.expenses.minor_units == 450
         assert statement.total.minor_units == job.pay.total.minor_units + 450
 

@@ -28,7 +28,7 @@ async def test_the_start_and_the_desk_name_a_rate_and_the_desk_again_once_it_exp
 ) -> None:
     async with hand_market(pool, postgres, tmp_path, policy.parse(POLICY, "mine.toml")) as market:
         (item,) = await market.attention()
-        assert "$15.00 for each hour (per_hour = 1500) is unconfirmed" in item.sentence
+        assert "$15.00 an hour (per_hour = 1500) is unconfirmed" in item.sentence
         assert item.sentence in caplog.text
 
         today = str(to_local_day(market.clock.now(), UTC))

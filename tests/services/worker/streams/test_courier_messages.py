@@ -51,4 +51,4 @@ def test_a_restricted_courier_gets_a_notice_too_although_the_standing_stays(harn
     outcome = transparency_pb.REVIEW_OUTCOME_UPHELD
     harness.do(Command(DecideReviewRequest(outcome=outcome, reason="the licence is false", level=level, **decided)))
     (notice,) = notices_of(harness, Command(SuspendAdmissionRequest(courier_id="bo", **OLU)))
-    assert "asked a reviewer whether you may continue to work" in notice
+    assert "asked a reviewer to decide whether you can keep working" in notice

@@ -73,7 +73,7 @@ async def test_a_resumed_session_has_every_message_after_the_last_received_one(p
     session.detach(session.stream)
     await work_a_shift(first)
     missed = session.get_missed_messages(received)
-    assert [message.notice.text for message in missed if message.HasField("notice")] == ["You are offline now."]
+    assert [message.notice.text for message in missed if message.HasField("notice")] == ["You're offline."]
 
     if way == "takeover":
         await second.follow()
@@ -85,7 +85,7 @@ async def test_a_resumed_session_has_every_message_after_the_last_received_one(p
         message.number for message in missed
     ]
     assert [message.notice.text for message in resumed.get_missed_messages(received) if message.HasField("notice")] == [
-        "You are offline now."
+        "You're offline."
     ]
     assert connect(second)[0].get_missed_messages(0) == [], "a new session begins without messages"
     await second.stop()

@@ -57,7 +57,9 @@ async def test_a_long_wait_is_explained_and_a_broken_promise_is_more_urgent(pool
         market.clock.wait(299)
         assert await items() == {}
         market.clock.wait(2)
-        assert "for a courier. No courier is free or has room." in (await items())["LONG_WAIT"].sentence
+        assert (
+            "for a courier. No couriers are free or have room for another job." in (await items())["LONG_WAIT"].sentence
+        )
         market.clock.wait(1200)
         found = await items()
         assert list(found) == ["LATE_JOB", "LONG_WAIT"]
@@ -97,7 +99,7 @@ async def test_an_assignment_that_nobody_confirms_is_listed(pool) -> None:
         await market.round()
         market.clock.wait(301)
         await market.tick()
-        assert "did not confirm job #1" in (await list_of(market)())["UNCONFIRMED"].sentence
+        assert "didn't confirm job #1" in (await list_of(market)())["UNCONFIRMED"].sentence
 
 
 async def test_a_market_without_rounds_is_first_in_the_list(pool) -> None:

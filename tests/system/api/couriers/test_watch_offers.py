@@ -64,7 +64,7 @@ async def test_a_whole_shift_needs_only_offers_and_single_calls(jobs, couriers, 
             pass
 
         await couriers.GoOffline(courier_pb.GoOfflineRequest(request_id="off", courier_id=bo), metadata=signed)
-        while (await until("notice")).notice.text != "You are offline now.":
+        while (await until("notice")).notice.text != "You're offline.":
             pass
 
 

@@ -162,7 +162,7 @@ async def test_silent_connections_lock_nobody_out(small: ServerProcess) -> None:
                 await held.enter_async_context(connected(small, address))
         for address in (HOME, AWAY, FURTHER, "127.0.0.4"):
             assert (await answer(small, request("/healthz"), address))[0] == 200
-    assert await metric_of(small, "gig_refused_total", limit="connections") > 0
+    assert await metric_of(small, "gig_requests_rejected_total", limit="connections") > 0
 
 
 async def test_anonymous_feeds_leave_seats_for_couriers_and_operators(small: ServerProcess) -> None:
@@ -186,7 +186,7 @@ async def test_anonymous_feeds_leave_seats_for_couriers_and_operators(small: Ser
             assert await opened(watch_request("WatchPublicOverview", small.wallet.token(role, "olu")))
         assert await opened(watch_request("WatchActivity", small.wallet.token("courier", "bo"), personId="bo"))
     for limit in ("streams", "streams_per_caller"):
-        assert await metric_of(small, "gig_refused_total", limit=limit) >= 1
+        assert await metric_of(small, "gig_requests_rejected_total", limit=limit) >= 1
 
 
 @pytest.mark.parametrize(

@@ -77,7 +77,7 @@ async def admitted(courier: CourierClient) -> bool:
 
 
 async def counted(server: ServerProcess, limit: str) -> float:
-    return await metric_of(server, "gig_refused_total", limit=limit)
+    return await metric_of(server, "gig_requests_rejected_total", limit=limit)
 
 
 async def test_a_caller_beyond_the_limit_gets_a_time_to_retry_and_others_are_served(small, channel) -> None:

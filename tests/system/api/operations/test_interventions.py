@@ -65,7 +65,7 @@ async def test_a_courier_who_agreed_on_the_phone_gets_the_job_in_the_app(
     assigned = await intervene(operations, "ASSIGN_JOB", job_id, assignment=agreed(bo.courier_id))
     assert assigned.job.state == job_pb.JOB_STATE_ASSIGNED
     received = await bo.until(lambda message: message.HasField("courier") and job_id in message.courier.job_ids)
-    assert any("You agreed: on the phone" in message.notice.text for message in received)
+    assert any("How you agreed: on the phone" in message.notice.text for message in received)
 
 
 async def test_a_courier_gets_the_corrected_place_at_once(jobs, connect, name, island) -> None:
@@ -93,7 +93,7 @@ async def test_a_batch_is_previewed_and_then_done_with_a_result_for_each_job(job
     preview = operations_pb.InterveneRequest(**by_olu(name), **by_text, preview=True)
     results = (await operations.Intervene(preview, metadata=OLU)).results
     assert [result.id for result in results] == [job.job_id for job in placed]
-    assert all("is cancelled" in result.effects[0] for result in results)
+    assert all("will be cancelled" in result.effects[0] for result in results)
     ids = [placed[0].job_id, "unknown", placed[1].job_id]
     request = operations_pb.InterveneRequest(**by_olu(f"{name}-do"), kind=by_text["kind"], job_ids=ids)
     for _ in range(2):  # a repeated call returns the same results

@@ -51,7 +51,7 @@ async def test_selected_jobs_are_previewed_and_then_cancelled(server, jobs, name
     job = (await jobs.PlaceJob(place_request(name, island))).job
     job_id = job.job_id
     preview = await run(server, "job", "cancel", "--text", name, "--preview")
-    assert preview.stdout == f"{job_id}: Job #{job.number} is cancelled.\n"
+    assert preview.stdout == f"{job_id}: Job #{job.number} will be cancelled.\n"
     assert (await run(server, "job", "cancel", "--text", name)).stdout == f"{job_id}: done\n"
     assert (await run(server, "job", "cancel", "--text", name)).stdout == "Nothing matches.\n"
 
@@ -113,7 +113,7 @@ async def test_an_ended_job_is_corrected_by_commands(server, jobs, connect, name
 
     correct = partial(intervene, server, job_ids=[job.job_id])
     cash = await correct("CORRECT_CASH", correction={"cash_minor_units": 0}, preview=True)
-    assert "the cash is $0.00" in " ".join(cash["effects"])
+    assert "cash collected is $0.00" in " ".join(cash["effects"])
     charge = await correct("ADD_CHARGE", correction={"charge_minor_units": 800, "pay_minor_units": 500}, preview=True)
     assert all(part in " ".join(charge["effects"]) for part in ("pays $8.00", "gets $5.00"))
     taken_back = await correct("TAKE_BACK_DELIVERY")

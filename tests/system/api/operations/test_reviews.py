@@ -30,7 +30,7 @@ async def test_an_impossibly_fast_job_is_paid_and_flagged_for_review(
     await bo.report(placed.job_id, "PICKED_UP")
     await bo.send(progress=courier_pb.Progress(job_id=placed.job_id, step="PROGRESS_STEP_COMPLETED"))
     notice = (await bo.until(lambda response: response.HasField("notice")))[-1].notice
-    assert "A human will check it." in notice.text
+    assert "A reviewer will check this." in notice.text
 
     own = caller("courier", bo.courier_id)
     request = transparency_pb.ExplainDecisionRequest(decision_id=notice.decision_id)

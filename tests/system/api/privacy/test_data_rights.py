@@ -51,7 +51,7 @@ async def test_every_decision_about_me_is_listed_and_explained(
         assert explained.HasField("contest_by_time")
 
     score, *_, price, offer = decisions
-    assert "2 of 5 stars" in score.sentence
+    assert "You got 2 stars" in score.sentence
     assert (score.rating.rater_id, score.rating.comment) == ("", "cold soup")
     assert price.pay == job.pay
     assert offer.offer.reason.terms

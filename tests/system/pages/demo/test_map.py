@@ -59,7 +59,7 @@ async def test_the_map_draws_layers_from_the_own_server(demo: DemoServer, seen: 
     assert await shown(seen.page, "streets-0") == [{"pmap:kind": "park"}]
     assert any("/live/tiles/" in url for url in seen.requested_urls)
     assert [url for url in seen.requested_urls if not url.startswith((demo.url, "data:", "blob:"))] == []
-    await seen.page.get_by_label("Colour the areas by").select_option(label="Jobs and couriers")
+    await seen.page.get_by_label("Colour areas by").select_option(label="Jobs and couriers")
     await until(seen.page, "(gl) => !gl.queryRenderedFeatures({ layers: ['cells'] }).length")
     assert seen.faults == []
 
@@ -104,13 +104,13 @@ async def test_a_click_on_a_dot_opens_its_courier_at_the_desk(demo: DemoServer, 
     await seen.page.goto(operator(demo))
     await seen.page.mouse.click(*await until(seen.page, PLACE_OF_COURIER))
     await expect(seen.page).to_have_url(f"{demo.url}/?courier={courier[4]}")
-    await expect(seen.page.locator("#subject")).to_contain_text("last position")
+    await expect(seen.page.locator("#subject")).to_contain_text("last location")
 
 
 async def test_a_browser_without_webgl_says_so_and_shows_the_lists(demo: DemoServer, seen: Seen) -> None:
     await seen.page.route("**/maplibre-gl.js", lambda route: route.fulfill(content_type="text/javascript", body=""))
     await seen.page.goto(f"{demo.url}/{demo.signed_in('operator', 'ann')}")
-    await expect(seen.page.locator("#map")).to_have_text("This browser cannot draw the map.")
+    await expect(seen.page.locator("#map")).to_have_text("This browser can’t display the map.")
     await expect(seen.page.locator("[data-courier]").first).to_be_visible()
     assert seen.faults == []
 
@@ -168,7 +168,7 @@ async def test_a_position_that_is_too_old_is_drawn_differently(demo: DemoServer,
     await seen.page.goto(operator(demo))
     couriers = await shown(seen.page, "couriers", len(overview["points"]["couriers"]))
     assert [one["id"] for one in couriers if one["state"] == "stale"] == [overview["points"]["couriers"][0][4]]
-    await expect(seen.page.locator("#legend")).to_contain_text("no position")
+    await expect(seen.page.locator("#legend")).to_contain_text("no location")
 
 
 async def test_a_map_without_zones_grows_with_its_cells(demo: DemoServer, seen: Seen, empty) -> None:

@@ -28,7 +28,9 @@ async def test_the_tab_follows_the_market_and_loads_nothing_from_other_sites(dem
     await arrive(seen.page, demo, board="gig-market")
     await expect(seen.page.locator("#decisions")).to_be_hidden()
     await expect(seen.page.locator("#connection")).to_have_text("live")
-    await expect(find_panel(seen.page, "Mean earnings per online hour")).to_contain_text(re.compile(r"this week.*\$\d"))
+    await expect(find_panel(seen.page, "Average earnings per online hour")).to_contain_text(
+        re.compile(r"this week.*\$\d")
+    )
     await expect(seen.page.locator("#round dd").first).to_have_text(re.compile(r"\d\d:\d\d:\d\d"))
     assert len(await read_all_measures(seen.page)) == len(CATALOGUE)
     await seen.page.get_by_role("button", name="All values").first.click()
@@ -50,14 +52,14 @@ async def test_the_page_asks_again_for_what_a_busy_server_refused(demo: DemoServ
 
 async def test_without_prometheus_an_operator_gets_present_values_and_the_reason(demo: DemoServer, seen: Seen) -> None:
     await arrive(seen.page, demo, demo.signed_in("operator", "ann"), "gig-market")
-    await expect(seen.page.locator("#boards").get_by_role("status")).to_contain_text("This server has no Prometheus.")
+    await expect(seen.page.locator("#boards").get_by_role("status")).to_contain_text("Prometheus isn’t set up.")
     await expect(find_panel(seen.page, "Unpaid time").locator("strong")).to_have_text(re.compile(r"\d%"))
     await expect(find_panel(seen.page, "Couriers online").locator("strong")).to_have_text(re.compile(r"[1-9]"))
 
 
 async def test_an_operator_opens_a_decision_to_its_reason_by_keyboard(demo: DemoServer, seen: Seen) -> None:
     await arrive(seen.page, demo, demo.signed_in("operator", "ann"))
-    await seen.page.get_by_label("Kind of decision").select_option("offer")
+    await seen.page.get_by_label("Decision type").select_option("offer")
     offer = seen.page.locator("#decisions button").first
     await offer.wait_for()
     await offer.focus()
@@ -65,7 +67,7 @@ async def test_an_operator_opens_a_decision_to_its_reason_by_keyboard(demo: Demo
     dialog = seen.page.get_by_role("dialog")
     await expect(dialog).to_contain_text("from the pickup")
     await expect(dialog).to_contain_text("least total cost of the round")
-    await expect(dialog).to_contain_text("Cost of this pair")
+    await expect(dialog).to_contain_text("Match score, in seconds")
     await expect(dialog).to_contain_text("time to the pickup")
     await seen.page.keyboard.press("Escape")
     await expect(dialog).to_be_hidden()
@@ -73,12 +75,12 @@ async def test_an_operator_opens_a_decision_to_its_reason_by_keyboard(demo: Demo
 
 async def test_a_decision_opens_at_its_beginning_also_the_second_time(demo: DemoServer, seen: Seen) -> None:
     await arrive(seen.page, demo, demo.signed_in("operator", "ann"))
-    await seen.page.get_by_label("Kind of decision").select_option("offer")
+    await seen.page.get_by_label("Decision type").select_option("offer")
     dialog = seen.page.locator("#decision")
     for height in (400, 400, 900, 900):
         await seen.page.set_viewport_size({"width": 1300, "height": height})
         await seen.page.locator("#decisions button").first.click()
-        await expect(dialog).to_contain_text("Cost of this pair")
+        await expect(dialog).to_contain_text("Match score, in seconds")
         assert await dialog.evaluate("box => box.scrollTop") == 0
         await expect(dialog.get_by_role("heading")).to_be_focused()
         await expect(dialog.get_by_role("heading")).to_be_in_viewport(ratio=1)
@@ -93,7 +95,7 @@ async def test_other_people_see_how_an_offer_was_chosen_without_names(demo: Demo
     dialog = seen.page.get_by_role("dialog")
     await expect(dialog).to_contain_text("least total cost of the round")
     text = await dialog.inner_text()
-    assert not re.search(r"Cost of this pair|courier-\d|rider-\d|restaurant-\d|\$", text)
+    assert not re.search(r"Match score, in seconds|courier-\d|rider-\d|restaurant-\d|\$", text)
     await seen.page.keyboard.press("Escape")
     await expect(dialog).to_be_hidden()
 

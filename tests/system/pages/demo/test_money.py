@@ -44,7 +44,7 @@ async def test_amounts_that_no_double_holds_are_shown_to_the_last_digit(demo: De
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
     text = money.format_money(LARGE, "USD")
     await expect(seen.page.locator("#pay-figures dd").first).to_have_text(text)
-    await expect(seen.page.locator("#floor")).to_contain_text(f"have added {text} so far")
+    await expect(seen.page.locator("#floor")).to_contain_text(f"have added {text} to your pay so far")
     await expect(seen.page.locator("#pay-lines tbody tr").first).to_be_attached()
     lines = await seen.page.locator("#pay-lines tbody td:last-child").all_text_contents()
     assert lines

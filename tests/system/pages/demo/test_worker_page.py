@@ -34,15 +34,16 @@ async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: 
     await expect(seen.page.locator("#hours .bars .point")).to_have_count(4)
     await expect(seen.page.locator("#measures tbody")).to_contain_text("Utilisation")
     await expect(seen.page.locator("#measures tbody")).to_contain_text("waiting for jobs")
-    await expect(seen.page.locator("#measures tbody")).to_contain_text("Share of your online time on jobs")
+    await expect(seen.page.locator("#measures tbody")).to_contain_text("How much of your time online you spent on jobs")
     await expect(seen.page.locator("#measures tbody")).to_contain_text(re.compile(r"\$[\d.]+/h"))
-    await expect(seen.page.locator("#measures-window")).to_contain_text(re.compile(r"From .*\d:\d\d.* to .*\d:\d\d"))
+    await expect(seen.page.locator("#measures-window")).to_contain_text(
+        re.compile(r"These stats cover .*\d:\d\d.* to .*\d:\d\d")
+    )
 
     floor = seen.page.locator("#floor")
-    await expect(floor).to_contain_text("A shift pays at least $16.50 for each hour online.")
-    await expect(floor).to_contain_text("compare earnings with $16.50 an hour. The comparison adds nothing to pay.")
+    await expect(floor).to_contain_text("Over each shift, you earn at least $16.50 an hour while online.")
 
-    await seen.page.get_by_text("Every line with its arithmetic").click()
+    await seen.page.get_by_text("How each amount was calculated").click()
     await expect(seen.page.locator("#pay-lines tbody tr").first).to_contain_text(re.compile("[a-z]"))
     async with grpc.aio.insecure_channel(demo.process.target) as channel:
         request = pay_pb.GetStatementRequest(worker_id=ME)
@@ -68,7 +69,7 @@ async def test_my_hours_pay_and_decisions_are_mine_and_equal_my_statement(demo: 
 @pytest.mark.usefixtures("large_libraries")
 async def test_each_part_of_my_hours_is_drawn_as_wide_as_it_is_long(demo: DemoServer, seen: Seen) -> None:
     await seen.page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
-    await expect(seen.page.locator("#hours-text")).to_contain_text("of the time on jobs")
+    await expect(seen.page.locator("#hours-text")).to_contain_text("of that time on jobs")
     await seen.page.locator("#my-hours > summary").click()
     bars = await drawn(seen.page, "hours")
     widths = [width for width, _ in bars.sizes]
@@ -90,7 +91,7 @@ async def test_my_page_is_in_the_language_of_my_browser_until_i_choose_another(
         page.on("pageerror", lambda fault: faults.append(str(fault)))
         await page.goto(f"{demo.url}/me{demo.signed_in('courier', ME)}")
         await expect(page.locator("#pay-lines")).to_contain_text(re.compile(r"\d,\d\d\s\$/km"))
-        await expect(page.locator("#floor")).to_contain_text("Eine Schicht bringt mindestens 16,50 $ pro Stunde")
+        await expect(page.locator("#floor")).to_contain_text("für Ihre Onlinezeit mindestens 16,50 $ pro Stunde")
         await expect(page.locator("#measures")).to_contain_text("Auslastung")
         await expect(page.locator("#standing")).to_contain_text("Zugang")
         await expect(page.locator("html")).to_have_attribute("lang", "de")
@@ -98,9 +99,9 @@ async def test_my_page_is_in_the_language_of_my_browser_until_i_choose_another(
         await page.locator("#my-decisions > summary").click()
         chart = page.locator(".chart:visible").first
         await chart.scroll_into_view_if_needed()
-        await expect(chart).to_contain_text("Für Diagramme")
+        await expect(chart).to_contain_text("Um Diagramme")
         await page.locator("#decisions button", has_text="Ihre Vergütung beträgt").first.click()
-        await expect(page.get_by_role("dialog")).to_contain_text("Strecke der Fahrt")
+        await expect(page.get_by_role("dialog")).to_contain_text("Fahrtstrecke")
         assert await english_texts(page) == []
         assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
         await page.keyboard.press("Escape")
@@ -130,9 +131,9 @@ async def test_i_contest_a_decision_and_see_until_when_a_human_answers(demo: Dem
     await price.click()
     dialog = seen.page.get_by_role("dialog")
     await expect(dialog).to_contain_text("Policy version")
-    await dialog.get_by_label("What is wrong with it?").fill("The way was longer than that.")
-    await dialog.get_by_role("button", name="Contest this decision").click()
-    await expect(seen.page.locator("#contested")).to_contain_text("A human will answer by")
+    await dialog.get_by_label("Why do you disagree?").fill("The way was longer than that.")
+    await dialog.get_by_role("button", name="Appeal this decision").click()
+    await expect(seen.page.locator("#contested")).to_contain_text("A reviewer will reply by")
 
 
 async def test_a_new_decision_removes_no_earlier_one_from_the_list(demo: DemoServer, seen: Seen) -> None:
@@ -165,7 +166,7 @@ async def test_an_error_and_the_end_of_a_token_are_shown(demo: DemoServer, seen:
     await expect(seen.page.locator("#decisions-error")).to_have_text("the market is busy")
     # Browsers delete the cookie when the token expires.
     await seen.page.context.clear_cookies()
-    await expect(seen.page.locator("#sign-in")).to_contain_text("your token has expired")
+    await expect(seen.page.locator("#sign-in")).to_contain_text("Your session expired")
     await expect(seen.page.locator("#main")).to_be_hidden()
     await expect(seen.page.locator("#who")).to_have_text("Sign in")
 
