@@ -110,6 +110,13 @@ REPLY_WITHIN_S = 14 * DAY_S
 _SCHEDULING_S = {"time_to_answer": 600, "confirm_before": HOUR_S, "time_to_confirm": 1200, "slack": 300}
 
 
+def with_defaults(policy: policy_pb.Policy) -> policy_pb.Policy:
+    """Return a copy of a policy with its defaults filled in."""
+    filled = copy_message(policy)
+    fill_in(filled)
+    return filled
+
+
 def fill_in(policy: policy_pb.Policy) -> None:
     """Set any missing required parameters to their defaults. A policy that is in force always has all of them."""
     _fill_in_seconds(policy.reviews, answer_within=REPLY_WITHIN_S, claim_limit=15 * 60)

@@ -14,9 +14,8 @@ import tomlkit
 from google.protobuf import json_format
 from google.protobuf.message import Message
 
-from dispatcher.core.messages import copy_message
 from dispatcher.core.validation.json_values import AS_STRINGS
-from dispatcher.policy.defaults import fill_in
+from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import diff_policies
 from dispatcher.policy.loading import ROW_KEYS
 from dispatcher.policy.overrides import Tables, is_amount
@@ -30,16 +29,13 @@ _TRAVEL_MODELS = frozenset(field.name for field in TravelPolicy.DESCRIPTOR.oneof
 
 def find_undone_changes(base: Policy, ours: Policy, theirs: Policy) -> list[tuple[str, str, str, str]]:
     """Return (path, their value, our value, meaning) for each of their changes that is missing from our policy."""
-    filled = copy_message(ours)
-    fill_in(filled)  # as in the merge, so that a default does not count as their change
+    filled = with_defaults(ours)  # as in the merge, so that a default does not count as their change
     return diff_policies(merge_policies(base, theirs, ours), filled, with_labels=True)
 
 
 def find_removed_parameters(before: Policy, after: Policy) -> list[str]:
     """Return the paths of the parameters that ``after`` omits, unless their defaults give the same values."""
-    filled = copy_message(after)
-    fill_in(filled)
-    changed_paths = {path for path, *_ in diff_policies(before, filled)}
+    changed_paths = {path for path, *_ in diff_policies(before, with_defaults(after))}
     return [path for path, _, value, _ in diff_policies(before, after) if not value and path in changed_paths]
 
 
@@ -87,8 +83,7 @@ def merge_policies(base: Policy, ours: Policy, theirs: Policy) -> Policy:
 
 def _read_policy(policy: Policy) -> Tables:
     """Convert a policy to tables, filling in the current release's defaults and dropping the version."""
-    filled = copy_message(policy)
-    fill_in(filled)
+    filled = with_defaults(policy)
     filled.ClearField("version")
     return _to_tables(filled)
 

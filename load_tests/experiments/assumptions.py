@@ -76,7 +76,8 @@ def build_assumptions_section(assumptions: Sequence[str]) -> Section:
 def _describe_shifts(experiment: Experiment, trace: Trace, findings: Findings | None) -> Iterator[str]:
     model = experiment.behaviour.couriers.shifts
     effect = "Waits, hourly earnings, utilisation and unpaid time rest on this. Add recorded shifts to the trace, or"
-    if model.chains is None or model.couriers is not None:
+    chains = model.get_active_chains()
+    if chains is None:
         fleet = model.couriers or f"enough for {100 * model.utilisation:.0f} % utilisation in the busiest hour"
         yield (
             f"Shifts: drawn at random, {model.mean_hours:g} h on average (couriers: {fleet}). {effect} infer them from"
@@ -84,7 +85,7 @@ def _describe_shifts(experiment: Experiment, trace: Trace, findings: Findings | 
         )
         return
 
-    margin = model.chains.margin_minutes
+    margin = chains.margin_minutes
     yield (
         f"Shifts: inferred from the trips, with a margin of {margin:g} min online before the first and after the last."
         f" Such a fleet is never short. {effect} fit the margin with gig calibrate --published hours=NUMBER."

@@ -240,7 +240,7 @@ def build_day_rows(
     seeds: int,
     published: Mapping[str, float],
     wait: str,
-    fitted: Sequence[Trace] = (),
+    fitted: Sequence[Trace],
 ) -> list[dict[str, Any]]:
     """Return one row per figure and day, plus MEAN rows if there are several days. ``wait`` is from ``choose_wait``.
 

@@ -146,7 +146,7 @@ def run_sweep(sweep: Sweep, out: Path, workers: Workers, report: ProgressCallbac
     trace = read_trace(sweep.trace)
     window = sweep.describe_window(trace)
     (out / "points.parquet").write_bytes(to_parquet(points.to_arrow(), window))
-    _write_frontier(sweep, trace, points, out / "frontier.html")
+    _write_frontier(sweep, trace, points, window, out / "frontier.html")
     return points
 
 
@@ -270,7 +270,7 @@ def _format_results(point: dict[str, Any], currency: str) -> list[str]:
     return cells
 
 
-def _write_frontier(sweep: Sweep, trace: Trace, points: pl.DataFrame, path: Path) -> None:
+def _write_frontier(sweep: Sweep, trace: Trace, points: pl.DataFrame, window: WindowData, path: Path) -> None:
     """Write the HTML report, with frontier charts and a table of all points sorted by wait time."""
     metadata = trace.metadata
     names = [parameter.path for parameter in sweep.parameters]
@@ -291,7 +291,7 @@ def _write_frontier(sweep: Sweep, trace: Trace, points: pl.DataFrame, path: Path
         lead=LEAD,
         facts=[
             ("trace", f"{metadata.name}: {metadata.source}"),
-            ("window", sweep.describe_window(trace)["text"]),
+            ("window", window["text"]),
             ("policy", sweep.name),
             ("varied", "; ".join(names)),
             ("behaviour", f"{sweep.behaviour.name}: {sweep.behaviour.description}"),

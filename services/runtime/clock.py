@@ -47,9 +47,12 @@ class MarketClock:
         """Convert a duration from market microseconds to wall-clock seconds."""
         return market_us / SECOND / self.speed
 
+    def _runs_in_real_time(self) -> bool:
+        return not self.is_simulated and self.speed == 1
+
     def from_wall(self, wall_us: int) -> int:
         """Convert a recent wall-clock time to market time, assuming that the clock's speed has not changed since."""
-        if not self.is_simulated and self.speed == 1:
+        if self._runs_in_real_time():
             return wall_us
         return self.now() - round((time.time_ns() // 1000 - wall_us) * self.speed)
 
@@ -58,7 +61,7 @@ class MarketClock:
 
         Skew is reported but never corrected, because adjusting a running market's clock would change paid time.
         """
-        if self.is_simulated or self.speed != 1:
+        if not self._runs_in_real_time():
             return 0
         return self.now() - time.time_ns() // 1000
 

@@ -6,7 +6,6 @@ from typing import Literal
 
 from dispatcher.core.errors import InvalidField, WrongState, ZonesInvalid
 from dispatcher.core.formatting import format_long_duration
-from dispatcher.core.messages import copy_message
 from dispatcher.core.roles import Role
 from dispatcher.core.time_zones import read_zone_rules
 from dispatcher.core.times import SECOND, duration_us, timestamp, timestamp_us
@@ -19,7 +18,7 @@ from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.rules import Context, decides
 from dispatcher.market.travel.roads import check_roads
-from dispatcher.policy.defaults import fill_in
+from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.merging import find_removed_parameters, find_undone_changes
 from geo.zones.documents import BYTE_ORDER_MARK, ZoneError
 from geo.zones.geojson import zones_from_geojson
@@ -69,11 +68,9 @@ def set_policy(state: MarketState, request: SetPolicyRequest, context: Context) 
         raise InvalidField("effective_time", text, "NOTICE_TOO_SHORT")
 
     if effective_us > now_us:
-        announced_policy = copy_message(request.policy)
-        fill_in(announced_policy)
         context.add(
             policy_announced=events_pb.PolicyAnnounced(
-                policy=announced_policy,
+                policy=with_defaults(request.policy),
                 operator_id=request.operator_id,
                 effective_time=timestamp(effective_us),
                 file_id=request.file_id,
@@ -112,8 +109,7 @@ def _check_caps(state: MarketState, policy: policy_pb.Policy, now_us: int) -> No
 
 def _differs_in_emergency_caps_alone(current_policy: policy_pb.Policy, new_policy: policy_pb.Policy) -> bool:
     """Return whether the policies differ only in their emergency caps, which can be changed without notice."""
-    comparable = copy_message(new_policy)
-    fill_in(comparable)
+    comparable = with_defaults(new_policy)
     comparable.version = current_policy.version
     del comparable.surge.emergency_caps[:]
     comparable.surge.emergency_caps.extend(current_policy.surge.emergency_caps)
@@ -122,8 +118,7 @@ def _differs_in_emergency_caps_alone(current_policy: policy_pb.Policy, new_polic
 
 def enforce(state: MarketState, new_policy: policy_pb.Policy, operator_id: str, drafts: Drafts) -> None:
     """Put a policy into force, with the next version number and this release's defaults."""
-    policy = copy_message(new_policy)
-    fill_in(policy)
+    policy = with_defaults(new_policy)
     policy.version = state.policy.version + 1
 
     digest = state.roads.digest

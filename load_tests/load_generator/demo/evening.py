@@ -52,7 +52,7 @@ def describe_evening(reading: Reading) -> Iterator[str]:
 
 
 async def describe_pay_cut(settings: Settings, window: Window, cut_us: int) -> list[str]:
-    """Compare earnings and the take rate before and after a pay cut. Return no lines if either period lacks them."""
+    """Compare earnings and the take rate before and after a pay cut. Figures missing from a period are omitted."""
     if not window.start_us < cut_us < window.end_us:
         return []
 

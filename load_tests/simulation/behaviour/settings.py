@@ -84,6 +84,10 @@ class Shifts(Model):
     sd_hours: NonNegative = 1.5
     chains: Chains | None = None
 
+    def get_active_chains(self) -> Chains | None:
+        """Return the settings for inferring shifts, or None if shifts are drawn at random."""
+        return self.chains if self.couriers is None else None
+
 
 class Idle(Model):
     """Where an idle courier drives after every ``after_s`` seconds without a job, unless they are already driving.

@@ -225,7 +225,8 @@ def require_requests(trace: Trace) -> None:
 
 def build_modelled_roster(model: Shifts, seed: int, trace: Trace, travel: TravelTime) -> Roster:
     """Generate shifts for a trace that has none, either by inferring them from its trips or by random sampling."""
-    if model.chains is None or model.couriers is not None:
+    chains = model.get_active_chains()
+    if chains is None:
         return draw_roster(model, seed, build_demand_columns(trace, travel))
 
     start_us = compute_due_us(trace)
@@ -236,7 +237,7 @@ def build_modelled_roster(model: Shifts, seed: int, trace: Trace, travel: Travel
     trips = Trips(start_us[order], end_us[order], places[order], persons[order])
 
     # Use straight lines even with a road network: they are cheap, and they give the same fleet with or without roads.
-    return infer_roster(model.chains, trips, build_travel_model(trace))
+    return infer_roster(chains, trips, build_travel_model(trace))
 
 
 def build_demand_columns(trace: Trace, travel: TravelTime) -> DemandColumns:

@@ -17,14 +17,13 @@ from dispatcher.explain.notice import build_short_notice, describe_prices, find_
 from dispatcher.log import lookups
 from dispatcher.market import Market, queries
 from dispatcher.market.shared.tariff_checks import describe_hidden_zone_prices
-from dispatcher.policy.defaults import fill_in
+from dispatcher.policy.defaults import with_defaults
 from dispatcher.policy.document import diff_policies
 from dispatcher.policy.merging import find_base
 from geo.zones.documents import BYTE_ORDER_MARK, MAX_LISTED_VIOLATIONS
 from geo.zones.geojson import keep_omitted_zones
 from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
-from gig.v1.policy_pb2 import Policy
 from services.calls.call import Call
 from services.runtime.steps import Steps
 from services.worker.methods.language import load_language
@@ -88,8 +87,7 @@ class OversightService:
 
         if call.caller.role == Role.REPRESENTATIVE:
             response.announced.ClearField("operator_id")
-        upcoming = copy_message(response.announced.policy)
-        fill_in(upcoming)  # as will happen when it takes effect
+        upcoming = with_defaults(response.announced.policy)  # as will happen when it takes effect
 
         before = queries.policy_for(self._runtime.market, call.caller.person_id, current)
         after = queries.policy_for(self._runtime.market, call.caller.person_id, upcoming)
@@ -126,7 +124,7 @@ class OversightService:
         response.preview.warnings.extend(await self._find_warnings(proposed))
         return response
 
-    async def _find_warnings(self, new_policy: Policy) -> list[str]:
+    async def _find_warnings(self, new_policy: policy_pb.Policy) -> list[str]:
         zones = await self._runtime.read(queries.zones)
         return await asyncio.to_thread(describe_hidden_zone_prices, new_policy, zones)
 

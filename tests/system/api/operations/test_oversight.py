@@ -104,11 +104,11 @@ async def test_a_new_policy_and_new_zones_apply_from_the_next_decision(own: Serv
 
         touching = square(0, 0, 1, name="touching")
         touching["geometry"]["coordinates"].append([[0.2, 0.2], [0.4, 0.4], [0.2, 0.2], [0.2, 0.2]])
-        mend = oversight_pb.SetZonesRequest(request_id="m", operator_id="op", geojson=collection(touching))
-        mend.based_on = (await oversight.GetZones(oversight_pb.GetZonesRequest())).version
-        mended = [await oversight.SetZones(mend) for _ in range(2)]
-        assert mended[0] == mended[1]
-        assert [repair.partition(":")[0] for repair in mended[0].repairs] == ["feature 0 (touching)"]
+        repairing = oversight_pb.SetZonesRequest(request_id="m", operator_id="op", geojson=collection(touching))
+        repairing.based_on = (await oversight.GetZones(oversight_pb.GetZonesRequest())).version
+        responses = [await oversight.SetZones(repairing) for _ in range(2)]
+        assert responses[0] == responses[1]
+        assert [repair.partition(":")[0] for repair in responses[0].repairs] == ["feature 0 (touching)"]
         (kept,) = json.loads((await oversight.GetZones(oversight_pb.GetZonesRequest())).geojson)["features"]
         assert len(kept["geometry"]["coordinates"]) == 1
 
