@@ -6,7 +6,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 # The top-level packages that implement the public modules. They are siblings of this one, in a checkout or installed.
-PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "ratings", "services")
+PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "office", "ratings", "services")
 ROOT = Path(__file__).parents[1]
 
 

@@ -75,7 +75,7 @@ UNITS = {
     "tests/load_tests/api/": 5,
     "tests/services/audit/": 10,
     "tests/architecture/": 15,
-    "tests/services/backoffice/reports/": 13,
+    "tests/office/reports/": 13,
     "tests/dispatcher/measures/": 13,
     "tests/services/analysis/tables/": 7,
     "tests/services/worker/dispatch/test_replay_equivalence.py": 6,

@@ -32,8 +32,8 @@ CRITICAL = (
     "tests/dispatcher/market/travel/test_tracking.py",
     "tests/dispatcher/measures/test_measures.py",
     "tests/services/feed/test_redaction.py",
-    "tests/services/backoffice/reports/test_evidence.py",
-    "tests/services/backoffice/reports/test_reading.py",
+    "tests/office/reports/test_evidence.py",
+    "tests/office/reports/test_reading.py",
     "tests/services/worker/privacy/",
     "tests/services/worker/recovery/",
 )

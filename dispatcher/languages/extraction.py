@@ -20,7 +20,7 @@ from babel.messages.pofile import write_po
 from dispatcher.languages.language import CODES, Catalogue
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("dispatcher", "load_tests", "services")
+PACKAGES = ("dispatcher", "load_tests", "office", "services")
 TRANSLATED_CODES = CODES[1:]
 
 # Fail on template syntax errors, and extract messages from JavaScript template strings too.

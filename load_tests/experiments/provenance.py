@@ -25,7 +25,7 @@ import cloudpickle
 
 from dispatcher.core.plugins import Plugin, PluginError, Plugins
 
-# The packages in the wheel. In a checkout, `gig` has a second directory containing the generated protobuf code.
+# The packages that a replay can run. In a checkout, `gig` has a second directory with the generated protobuf code.
 PACKAGES = ("dispatcher", "geo", "gig", "load_tests", "matching", "ratings", "services")
 # Hash only code, presets and tables. Web pages, bytecode and editor backups do not affect results.
 SUFFIXES = (".py", ".toml")

@@ -18,7 +18,7 @@ import pyarrow.csv as pa_csv
 from load_tests.traces.columns import ARROW_ERRORS, THOUSANDS
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
-from services.backoffice.spreadsheets.csv_files import SEPARATORS, Header, detect_encoding, find_header, open_as_text
+from services.runtime.csv_files import SEPARATORS, Header, detect_encoding, find_header, open_as_text
 from services.runtime.progress import ProgressCallback
 
 COMMA_NUMBER = r"^\s*[+-]?\d+,\d+\s*$"

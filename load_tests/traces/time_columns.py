@@ -22,7 +22,7 @@ from geo.units import Bools, Ints
 from load_tests.traces.columns import MISSING_US, to_utc_us
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
-from services.backoffice.spreadsheets.local_times import DATE, count_dates, parse_time, to_instants, to_iso_date
+from services.runtime.local_times import DATE, count_dates, parse_time, to_instants, to_iso_date
 
 NO_SUCH_DAY = "the date does not exist"
 # Stop scanning the file once day-first dates outnumber month-first dates by this many, or vice versa.

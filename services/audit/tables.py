@@ -25,7 +25,7 @@ from services.audit.observations import (
     AuditError,
     Observations,
 )
-from services.backoffice.spreadsheets.local_times import parse_time
+from services.runtime.local_times import parse_time
 
 # Input columns in major units, such as 12.50. Distance and duration are in the units that the user specifies.
 AMOUNTS = ("pay", "fare", "tip", "pay_with_tip", "commission")

@@ -15,7 +15,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from dispatcher.log.backup import BackupError
-from services.backoffice.addresses import index as address_index
+from office.addresses import index as address_index
 from services.runtime.process import end_with_parent
 from services.runtime.progress import ProgressCallback
 

@@ -16,7 +16,7 @@ from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import Connection, query, transaction
 from dispatcher.policy import preset_names
 from geo.travel.roads.files import RoadsError, get_network_folder, load_tables
-from services.backoffice.addresses.index import get_addresses_path
+from office.addresses.index import get_addresses_path
 from services.backups.dumps import write_dump
 from services.backups.folder import (
     DATA_FILES,

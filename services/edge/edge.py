@@ -11,6 +11,8 @@ from functools import partial
 
 from aiohttp import web
 
+from office.pages.base_map import BaseMaps, open_base_maps
+from office.pages.provider_sign_in import Redirects
 from services.calls.bus import Bus
 from services.calls.tracing import add_tracing
 from services.edge.admit import AdmissionControl
@@ -27,8 +29,6 @@ from services.edge.http_server import HttpOptions, HttpServer
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.limits.queue_probe import QueueProbe
 from services.edge.markets.router import Router
-from services.edge.pages.base_map import BaseMaps, open_base_maps
-from services.edge.pages.redirects import Redirects
 from services.edge.serve import CallMetrics
 from services.runtime import process
 from services.runtime.metrics import PortTaken, PrometheusStatus, Registry, serve_status

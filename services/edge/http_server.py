@@ -14,6 +14,9 @@ from aiohttp import web
 
 from dispatcher.core.errors import NotAllowed
 from gig.v1 import bus_pb2 as bus_pb
+from office.pages import assets, boards
+from office.pages.base_map import BaseMaps
+from office.pages.provider_sign_in import CALLBACK, START, Redirects
 from services.calls import access
 from services.calls.tracing import add_tracing
 from services.edge.admit import AdmissionControl
@@ -24,11 +27,9 @@ from services.edge.http import requests
 from services.edge.http.connections import Connections, HttpLimits, get_connection
 from services.edge.limits.limits import OpenStreams
 from services.edge.markets.router import Router
-from services.edge.pages import assets, boards, cookies, sign_in
-from services.edge.pages.base_map import BaseMaps
-from services.edge.pages.redirects import CALLBACK, START, Redirects
-from services.edge.pages.sign_in import LoginCodes
 from services.edge.serve import CallMetrics
+from services.edge.sessions import cookies, sign_in
+from services.edge.sessions.sign_in import LoginCodes
 from services.runtime.metrics import PortTaken, PrometheusStatus, Registry, status_routes
 
 # --- Cross-origin requests (CORS)

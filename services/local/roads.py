@@ -63,9 +63,9 @@ def prepare(
     if find_spec("osmium") is None or find_spec("mapbox_vector_tile") is None:
         raise RoadsError(MISSING_EXTRA)
 
-    from services.backoffice.addresses.extract import write_addresses
+    from office.addresses.extract import write_addresses
+    from office.pages.street_tiles import write_street_tiles
     from services.local.osm_extract import copy_extract, read_landmarks, read_streets
-    from services.local.street_tiles import write_street_tiles
 
     if not extract.is_file():
         raise RoadsError(f"{extract} does not exist: specify an OpenStreetMap extract such as city.osm.pbf")

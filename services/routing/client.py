@@ -15,7 +15,7 @@ from yarl import URL
 from geo.travel.models import Profile
 from geo.travel.roads.model import Route, RouteQuery
 from geo.units import Point
-from services.backoffice.addresses.words import to_terms
+from services.routing.street_names import to_terms
 from services.runtime.logs import redact_error
 
 # The timeout for each request, in wall-clock seconds.

@@ -18,10 +18,10 @@ from dispatcher.market.queries.tracking import traffic_factors
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.types_pb2 import VehicleType
 from services.ingest.intake import JUMP, STALE
+from services.worker.attention import items as attention
 from services.worker.dispatch.loops import Dispatch
 from services.worker.host.order_outcomes import MAX_CLIENTS
 from services.worker.market_host import MarketHost
-from services.worker.views import attention
 
 QUANTILES = (0.5, 0.9, 0.99)
 

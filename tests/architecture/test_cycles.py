@@ -10,8 +10,8 @@ from urllib.parse import urljoin
 import grimp
 import pytest
 
-PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "ratings", "services")
-WEB = Path(__file__).parents[2] / "services/web"
+PACKAGES = ("dispatcher", "geo", "load_tests", "matching", "office", "ratings", "services")
+WEB = Path(__file__).parents[2] / "office/web"
 # The specifier after `from`, `import` or `import(`, also in the comments that import types.
 SPECIFIER = re.compile(r"""\b(?:from|import)\s*\(?\s*["'`]((?:/assets|\.\.?)/[^"'`]+)\.js["'`]""")
 

@@ -21,7 +21,7 @@ ALLOWED = {
         "f'{name}+{self._key_id.hex()}+{b64encode(public_key).decode()}'",
     ): "the form of signed notes; a market's id holds no plus",
     (
-        "services/edge/pages/redirects.py",
+        "office/pages/provider_sign_in.py",
         "f\"{quote(client_id, safe='')}:{quote(secret, safe='')}\"",
     ): "HTTP Basic authentication, with both parts escaped",
     ("dispatcher/core/ids.py", "f'{market_id}-{characters}'"): "a token holds no hyphen",

@@ -26,7 +26,7 @@ from tests.support.sources import import_again
 ROOT = Path(__file__).parents[2]
 CHECKING = [
     path.relative_to(ROOT).with_suffix("").as_posix().replace("/", ".")
-    for room in ("dispatcher", "services", "load_tests")
+    for room in ("dispatcher", "services", "office", "load_tests")
     for path in sorted((ROOT / room).rglob("*.py"))
     if re.search(r"from dispatcher\.core\.exhaustive import (?!find_subclasses\n)", path.read_text("utf-8"))
 ]

@@ -10,7 +10,18 @@ import pytest
 
 @pytest.mark.parametrize(
     "package",
-    ["dispatcher", "geo", "gig.client", "gig.research", "gig.v1", "load_tests", "matching", "ratings", "services"],
+    [
+        "dispatcher",
+        "geo",
+        "gig.client",
+        "gig.research",
+        "gig.v1",
+        "load_tests",
+        "matching",
+        "office",
+        "ratings",
+        "services",
+    ],
 )
 def test_each_package_declares_that_it_is_typed(package: str) -> None:
     spec = find_spec(package)

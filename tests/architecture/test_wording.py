@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from services.edge.pages.assets import WEB
+from office.pages.assets import WEB
 
 # A comparison with, or a search for, a string or regular expression that starts like a sentence.
 SENTENCE_LOGIC = re.compile(

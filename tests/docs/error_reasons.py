@@ -21,9 +21,9 @@ from dispatcher.market.state.standing import Account
 from docs.site.markdown import format_table
 from gig.v1.courier_service_pb2 import OfferOutcome
 from gig.v1.job_pb2 import JobChangeState
+from office.imports.cells import require_one_meaning
+from office.imports.orders import _parse_choice
 from ratings.standing import Level
-from services.backoffice.spreadsheets.cells import require_one_meaning
-from services.backoffice.spreadsheets.orders import _parse_choice
 from services.calls.errors import _CODES, invalid_argument, with_reason
 from services.edge.http.requests import HttpRefusal
 from services.edge.limits.limits import Limits
@@ -31,7 +31,7 @@ from tests.support.sources import ROOT
 
 PAGE = ROOT / "docs/reference/errors.md"
 EXPLANATIONS = Path(__file__).with_suffix(".toml")
-SERVER_PACKAGES = ("dispatcher", "services")
+SERVER_PACKAGES = ("dispatcher", "office", "services")
 
 # The classes and functions that create an error, and its status code. None: their ``code`` argument.
 _STATUSES = {

@@ -9,8 +9,8 @@ from xml.sax.saxutils import quoteattr
 
 import asyncpg
 
-from services.backoffice.addresses.extract import write_addresses
-from services.backoffice.addresses.index import AddressIndex, get_addresses_path
+from office.addresses.extract import write_addresses
+from office.addresses.index import AddressIndex, get_addresses_path
 
 Point = tuple[float, float]
 # The villages are 5 km apart.

@@ -28,10 +28,10 @@ from matching.solve.assignment import Assignment
 from matching.solve.round import solve
 from services.runtime.clock import MarketClock
 from services.runtime.metrics import ServiceMetrics
+from services.worker.attention.items import find_rare_items
 from services.worker.dispatch.rounds import Rounds
 from services.worker.dispatch.ticks import Ticks
 from services.worker.market_host import MarketHost
-from services.worker.views.attention import find_rare_items
 from tests.support.hosting import market_host, until_accepting
 from tests.support.kit import place_at, spec
 from tests.support.times import START_US

@@ -23,8 +23,9 @@ from gig.v1 import pay_service_pb2_grpc as pay_rpc
 from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
-from services.backoffice.addresses.ranking import AddressSource
-from services.backoffice.spreadsheets.reader import OrderReader
+from office.addresses.ranking import AddressSource
+from office.desk.history import PastOverviews
+from office.imports.reader import OrderReader
 from services.edge.admit import AdmissionControl
 from services.edge.auth.issuing import JWKS_FILE, load_development_issuer
 from services.edge.auth.keys import KeyFile
@@ -45,7 +46,6 @@ from services.worker.methods.policy_previews import PolicyPreviews
 from services.worker.methods.transparency_service import TransparencyService
 from services.worker.methods.zones import ZoneReader
 from services.worker.privacy.erasures import Erasures
-from services.worker.views.time_travel import PastOverviews
 from services.worker.webhooks.delivery import WebhookOptions
 from services.worker.webhooks.sending import Retries
 from tests.support.broken import HandClock, SolverThread

@@ -18,7 +18,7 @@ import pytest
 from dispatcher.market.state import rules
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("dispatcher", "geo", "gig", "load_tests", "matching", "ratings", "services")
+PACKAGES = ("dispatcher", "geo", "gig", "load_tests", "matching", "office", "ratings", "services")
 # The kinds of nodes that tests look for.
 KINDS = (ast.Import, ast.ImportFrom, ast.Call, ast.Attribute, ast.JoinedStr, ast.BinOp)
 

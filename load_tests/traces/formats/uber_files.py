@@ -22,8 +22,8 @@ from typing import IO, Literal
 from load_tests.traces.csv_tables import MAX_HEADER_LENGTH, SUFFIXES
 from load_tests.traces.errors import TraceError
 from load_tests.traces.schema import Tally
-from services.backoffice.spreadsheets.csv_files import detect_separator, open_as_text
-from services.backoffice.spreadsheets.local_times import convert_to_iso_dates
+from services.runtime.csv_files import detect_separator, open_as_text
+from services.runtime.local_times import convert_to_iso_dates
 
 # --- Layouts
 

@@ -23,7 +23,7 @@ from load_tests.traces.errors import TraceError
 from load_tests.traces.formats.uber_files import Layout, Row, Table, read_tables
 from load_tests.traces.schema import Tally
 from load_tests.traces.source import ReadOptions
-from services.backoffice.spreadsheets.local_times import parse_time, to_instants
+from services.runtime.local_times import parse_time, to_instants
 
 # Latitude and longitude in degrees.
 Position = tuple[float, float]

@@ -32,10 +32,11 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from office.imports import command as orders
 from services.cli import options
 from services.cli.connection import RunningServer, to_command_terms, with_server
 from services.cli.failures import USAGE, fail, report_violations, warn
-from services.cli.operate import finding, orders
+from services.cli.operate import finding
 from services.cli.operate.finding import describe_reservation_and_change
 from services.cli.output import print_table
 

@@ -12,7 +12,7 @@ from dispatcher import policy as policies
 from dispatcher.core import money
 from dispatcher.market.travel.speeds import PROFILES
 from gig.v1 import types_pb2 as types_pb
-from services.backoffice.addresses.words import split_words
+from services.routing.street_names import split_words
 
 POLICY_FILE = "policy.toml"
 DATA_DIR = "data"

@@ -164,7 +164,7 @@ class Board:
     rows: tuple[Row, ...]
 
 
-# A pseudo-slug in Panel.present for counts that only the desk has (services/web/desk/measures.js).
+# A pseudo-slug in Panel.present for counts that only the desk has (office/web/desk/measures.js).
 STATE = "state"
 
 # Messages for empty panels.

@@ -22,19 +22,19 @@ from gig.v1 import months_pb2 as months_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import types_pb2 as types_pb
+from office.billing import handlers
+from office.desk.board import Board, list_candidates
+from office.desk.courier_list import list_couriers
+from office.desk.job_list import list_jobs
 from services.calls.call import Call
 from services.worker.host.live_jobs import LiveJobs
 from services.worker.host.market_runtime import MarketRuntime
-from services.worker.methods import months
 from services.worker.methods.interventions import intervene_in_each
 from services.worker.methods.language import load_language
+from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, TimeKey, decode_number, encode_token, page_by_time
 from services.worker.methods.writes import write
 from services.worker.streams.sessions import Sessions
 from services.worker.streams.watches import CourierViews
-from services.worker.views.board import Board, list_candidates
-from services.worker.views.courier_list import list_couriers
-from services.worker.views.job_list import list_jobs
-from services.worker.views.page_tokens import DEFAULT_PAGE_SIZE, TimeKey, decode_number, encode_token, page_by_time
 
 # The number of events to describe before yielding to the event loop. Each takes about 50 µs.
 TIMELINE_BATCH_SIZE = 20
@@ -94,13 +94,13 @@ class OperationsService:
             return await write(operations_pb.SettleAccountResponse, self._runtime, call)
 
     async def settle_month(self, call: Call[months_pb.SettleMonthRequest]) -> months_pb.SettleMonthResponse:
-        return await months.settle(self._runtime, call)
+        return await handlers.settle(self._runtime, call)
 
     async def correct_shift(self, call: Call[months_pb.CorrectShiftRequest]) -> Message:
-        return await months.correct_shift(self._runtime, call)
+        return await handlers.correct_shift(self._runtime, call)
 
     async def reverse_entry(self, call: Call[operations_pb.ReverseEntryRequest]) -> Message:
-        return await months.reverse(self._runtime, call)
+        return await handlers.reverse(self._runtime, call)
 
     async def preview_tariff(
         self, call: Call[operations_pb.PreviewTariffRequest]

@@ -26,8 +26,11 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import policy_pb2 as policy_pb
 from services.calls.call import Call
 from services.runtime.steps import Steps
+from services.worker.attention.items import AttentionList, find_people_concerned, urgency_key
+from services.worker.attention.sources import OverviewSources
 from services.worker.methods.language import load_language
 from services.worker.methods.market_view import build_market_view
+from services.worker.methods.page_tokens import page_by_time
 from services.worker.methods.policy_previews import PolicyPreviews
 from services.worker.methods.reviews import (
     find_conflicts,
@@ -37,9 +40,6 @@ from services.worker.methods.reviews import (
 )
 from services.worker.methods.writes import build_command
 from services.worker.methods.zones import ZoneReader, fetch_zones, preview_zones
-from services.worker.views.attention import AttentionList, find_people_concerned, urgency_key
-from services.worker.views.attention_sources import OverviewSources
-from services.worker.views.page_tokens import page_by_time
 
 
 def _list_differences(before: policy_pb.Policy, after: policy_pb.Policy) -> list[oversight_pb.PolicyDifference]:

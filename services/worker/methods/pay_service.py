@@ -13,10 +13,10 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import months_pb2 as months_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import types_pb2 as types_pb
+from office.billing import handlers
 from services.calls.call import Call
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
-from services.worker.methods import months
 from services.worker.methods.language import load_language
 from services.worker.methods.statements import (
     MAX_TIME_US,
@@ -123,16 +123,16 @@ class PayService:
         return await self._runtime.read(lambda market: queries.balance(market, person_id))
 
     async def get_month(self, call: Call[months_pb.GetMonthRequest]) -> months_pb.GetMonthResponse:
-        return await months.get_month(self._runtime, call.request)
+        return await handlers.get_month(self._runtime, call.request)
 
     async def list_month_lines(self, call: Call[months_pb.ListMonthLinesRequest]) -> months_pb.ListMonthLinesResponse:
-        return await months.list_lines(self._runtime, call.request)
+        return await handlers.list_lines(self._runtime, call.request)
 
     async def get_timesheet(self, call: Call[months_pb.GetTimesheetRequest]) -> months_pb.GetTimesheetResponse:
-        return await months.get_timesheet(self._runtime, call.request)
+        return await handlers.get_timesheet(self._runtime, call.request)
 
     async def export_month(self, call: Call[months_pb.ExportMonthRequest]) -> months_pb.ExportMonthResponse:
-        return await months.export(self._runtime, call)
+        return await handlers.export(self._runtime, call)
 
     async def add_tip(self, call: Call[pay_pb.AddTipRequest]) -> pay_pb.AddTipResponse:
         command = build_command(self._runtime, call)

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dispatcher.explain.timeline.subjects import normalise_text
 from dispatcher.market import Market, queries
 from gig.v1 import people_service_pb2 as people_pb
+from office.desk.courier_list import search_profiles
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
-from services.worker.views.courier_list import search_profiles
-from services.worker.views.page_tokens import DEFAULT_PAGE_SIZE, decode_number, encode_token
+from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_number, encode_token
 
 
 class PeopleService:

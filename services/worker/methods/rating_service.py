@@ -16,8 +16,8 @@ from ratings.book import Rated
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
 from services.worker.methods.language import load_language
+from services.worker.methods.page_tokens import page_by_sequence
 from services.worker.methods.writes import build_command
-from services.worker.views.page_tokens import page_by_sequence
 
 
 class RatingService:

@@ -15,8 +15,8 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.calls.call import Call
 from services.worker.host.market_runtime import MarketRuntime
+from services.worker.methods.page_tokens import TimeKey, page_by_sequence, page_by_time
 from services.worker.methods.writes import build_command
-from services.worker.views.page_tokens import TimeKey, page_by_sequence, page_by_time
 
 
 def hide_opinions(review: transparency_pb.Review) -> transparency_pb.Review:

@@ -29,6 +29,7 @@ from dispatcher.measures.declaration import Measure, Values
 from dispatcher.measures.units import SINCE_THE_START
 from dispatcher.pricing.tariffs import saturate
 from gig.v1 import transparency_service_pb2 as transparency_pb
+from office.reports.handlers import Reports
 from services.calls.call import Call
 from services.worker.host.devices import check_recent_sign_in
 from services.worker.host.idempotency import build_request_key
@@ -37,11 +38,10 @@ from services.worker.host.memory import Readings
 from services.worker.host.stored_audit import StoredAudit
 from services.worker.methods.language import load_language
 from services.worker.methods.no_offers import NoOffers
-from services.worker.methods.reports import Reports
+from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_token, encode_token, invalid_token_error
 from services.worker.methods.reviews import hide_opinions
 from services.worker.privacy.erasures import Erasures
 from services.worker.privacy.export import export
-from services.worker.views.page_tokens import DEFAULT_PAGE_SIZE, decode_token, encode_token, invalid_token_error
 
 # The review kinds that are opened automatically by a rule. These do not count as contesting the decision.
 OPENED_BY_RULES = (transparency_pb.REVIEW_KIND_STANDING, transparency_pb.REVIEW_KIND_PROGRESS)

@@ -43,7 +43,7 @@ from dispatcher.core.errors import (
 from gig.v1.types_pb2 import Place
 
 ROOT = Path(__file__).parents[3]
-PACKAGES = ("dispatcher", "load_tests", "services")
+PACKAGES = ("dispatcher", "load_tests", "office", "services")
 CLASSES = {kind.__name__: kind for kind in (DispatchError, *CONDITIONS)}
 EXAMPLES = (
     UnclearAddress("spec.pickup.address", [Place(label="Main Street")]),

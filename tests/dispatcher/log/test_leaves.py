@@ -20,9 +20,9 @@ from dispatcher.log.privacy import old_positions
 from dispatcher.log.tree.leaves import LogTree
 from gig.v1.events_pb2 import Event
 from gig.v1.job_pb2 import ACTOR_COURIER
-from services.backoffice.reports.files import render_file
-from services.backoffice.reports.request import ReportKind
-from tests.services.backoffice.reports.markets import busy_log, report
+from office.reports.files import render_file
+from office.reports.request import ReportKind
+from tests.office.reports.markets import busy_log, report
 from tests.support.fuzz.contract import FieldPath, paths_of
 from tests.support.logs import busy_events
 from tests.support.versions import V0_3_0

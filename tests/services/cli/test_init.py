@@ -14,10 +14,10 @@ from typer.testing import CliRunner, Result
 from dispatcher import policy
 from dispatcher.core.money import DIGITS
 from gig.v1 import types_pb2 as types_pb
+from office.pages.base_map import open_base_maps
 from services.cli.main import app
 from services.cli.server import init
 from services.cli.server.market_folder import MAX_AMOUNT, Choices, Kind, get_capacities, render_policy, render_settings
-from services.edge.pages.base_map import open_base_maps
 from services.runtime.settings import Settings, resolve
 from tests.support.market_folder import OPTIONS
 

@@ -32,9 +32,9 @@ from load_tests.simulation.behaviour import settings
 from load_tests.simulation.replay.scenario import prepare_scenario
 from load_tests.simulation.replay.trace_replay import TraceReplay
 from load_tests.traces.generated import generate_day
-from services.backoffice.reports.pages.document import build_document
+from office.reports.pages.document import build_document
 from services.cli.main import app
-from tests.services.backoffice.reports.markets import Calendar, report
+from tests.office.reports.markets import Calendar, report
 
 
 def gig(*arguments: str) -> Result:

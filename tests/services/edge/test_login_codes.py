@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from services.edge.pages.sign_in import CODE_LENGTH, CODE_LIFETIME_S, MAX_CODES, LoginCodes
+from services.edge.sessions.sign_in import CODE_LENGTH, CODE_LIFETIME_S, MAX_CODES, LoginCodes
 
 
 class Clock:

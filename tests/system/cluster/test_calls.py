@@ -25,7 +25,7 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from gig.v1.access_service_pb2 import SignOutRequest
 from load_tests.load_generator.processes.cluster import LocalCluster, running_cluster
-from services.backoffice.reports import files
+from office.reports import files
 from services.calls.caller import bearer
 from tests.support.http_streams import error_code, next_message, open_stream
 from tests.support.signing import signed_channel

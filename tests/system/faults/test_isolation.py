@@ -29,9 +29,9 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1.job_service_pb2 import PlaceJobRequest
 from matching.solve import round as solving
 from services.runtime.failures import Loop
+from services.worker.attention.items import find_rare_items
 from services.worker.streams import messages
 from services.worker.streams.watches import JobWatches
-from services.worker.views.attention import find_rare_items
 from tests.sizes import costly
 from tests.support.broken import COURIERS, JOBS, ZONES, BrokenMarket, breaking, broken_market
 from tests.support.kit import in_queue, spec

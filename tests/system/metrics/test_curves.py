@@ -11,11 +11,12 @@ from typing import Any
 import pytest
 from aiohttp import test_utils, web
 
+from office.pages import curves
+from office.pages.curves import WINDOWS_S, NoCurves, Scope, fetch_curves
 from services.local.ports import free_port
-from services.metrics import curves, prometheus
+from services.metrics import prometheus
 from services.metrics.boards import BOARDS
 from services.metrics.boards.parts import Board, Row, Unit, build_alerts_panel, lines, number
-from services.metrics.curves import WINDOWS_S, NoCurves, Scope, fetch_curves
 from tests.support.tools import require_program
 from tests.system.metrics.client import PrometheusClient
 

@@ -14,9 +14,9 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from dispatcher.measures import METRICS
 from dispatcher.measures.declaration import MEASURES
+from office.pages.curves import CLOCK
 from services.metrics.boards import BOARDS
 from services.metrics.boards.parts import EVENTS, LABEL_WORDS, PanelKind, Span
-from services.metrics.curves import CLOCK
 from services.metrics.grafana import build_dashboard_json
 from tests.support.tools import require_program
 from tests.system.metrics.stored import (

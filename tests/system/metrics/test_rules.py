@@ -14,7 +14,7 @@ import yaml
 from aiohttp import web
 from aiohttp.test_utils import TestClient, TestServer
 
-from services.edge.pages import assets
+from office.pages import assets
 from services.metrics.boards import BOARDS
 from tests.support.tools import require_program
 

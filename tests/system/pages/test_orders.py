@@ -25,7 +25,7 @@ from gig.v1.offer_pb2 import Offer
 from gig.v1.operations_lists_pb2 import JobFilter
 from gig.v1.people_service_pb2 import ListProfilesRequest, SetProfileRequest
 from load_tests.load_generator.processes.server import ServerProcess, running_server
-from services.backoffice.spreadsheets.orders import read_orders
+from office.imports.orders import read_orders
 from services.local.roads import prepare
 from tests.support.addresses import ALDOSA, BIXES, beside, write_villages
 from tests.support.browser import check_accessible

@@ -14,7 +14,7 @@ from playwright.async_api import Browser, Page, expect
 from dispatcher import policy
 from dispatcher.core.roles import Role
 from gig.client import AsyncOperatorClient
-from services.backoffice.reports import files
+from office.reports import files
 from services.calls.access import PAGES
 from services.calls.caller import bearer
 from tests.support.browser import check_accessible, fits_a_phone, open_signed_out

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from services.edge.pages.assets import add_preloads
+from office.pages.assets import add_preloads
 
 
 def test_a_page_links_each_module_that_its_script_imports_once(tmp_path: Path) -> None:

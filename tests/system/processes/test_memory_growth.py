@@ -46,7 +46,7 @@ STEP_S = 240
 DAY_S = 86_400
 # People get as much time as on a clock of this speed, for example 6 min to answer an offer.
 PATIENCE = 60.0
-SERVER_PACKAGES = ("dispatcher", "geo", "matching", "ratings", "services")
+SERVER_PACKAGES = ("dispatcher", "geo", "matching", "office", "ratings", "services")
 # The records that docs/design/guarantees.md lists with their limits. These days do not fill them.
 FILLING = frozenset({"Areas.ended", "Histogram.rounded", "NestedMedians.groups", "Observation", "Recent"})
 

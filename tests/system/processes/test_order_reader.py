@@ -9,8 +9,8 @@ from contextlib import closing
 import pytest
 
 from dispatcher.core.errors import InvalidField
-from services.backoffice.spreadsheets.reader import OrderReader
-from tests.services.backoffice.spreadsheets.files import as_xlsx
+from office.imports.reader import OrderReader
+from tests.office.imports.files import as_xlsx
 
 
 async def test_a_small_workbook_that_takes_minutes_is_refused() -> None:

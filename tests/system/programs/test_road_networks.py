@@ -19,8 +19,8 @@ from geo.travel.models import Profile
 from geo.travel.roads.files import RoadsError, get_network_folder
 from geo.travel.roads.model import RouteQuery
 from geo.travel.roads.table import RoadTable
+from office.pages.base_map import TileFile
 from services.cli.main import app
-from services.edge.pages.base_map import TileFile
 from services.local import osrm
 from services.local.roads import get_street_tiles_path
 from services.routing.client import RouterClient, new_session

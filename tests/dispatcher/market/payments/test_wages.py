@@ -24,8 +24,8 @@ from gig.v1.job_service_pb2 import CancelJobRequest, ChangeJobRequest, Dropoff, 
 from gig.v1.months_pb2 import CorrectShiftRequest
 from gig.v1.pay_service_pb2 import AddTipRequest
 from gig.v1.people_service_pb2 import SetProfileRequest
-from services.backoffice.reports.evidence import Collector
-from services.backoffice.reports.request import ReportKind, Request
+from office.reports.evidence import Collector
+from office.reports.request import ReportKind, Request
 from services.worker.host.responses import Recipient, finish
 from tests.support.kit import MarketHarness, intervention, north, place_at
 from tests.support.logs import violations

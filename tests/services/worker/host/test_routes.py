@@ -18,8 +18,8 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import series_pb2 as series_pb
 from gig.v1.job_service_pb2 import ChangeJobRequest, PlaceJobRequest, QuoteChangeRequest
 from gig.v1.series_pb2 import CreateSeriesRequest
+from services.worker.attention.items import find_rare_items
 from services.worker.host.routes import Routes
-from services.worker.views.attention import find_rare_items
 from tests.support.broken import BrokenMarket, broken_market
 from tests.support.hosting import calls_of
 from tests.support.kit import HERE, call_by, north, place_at, spec, stop

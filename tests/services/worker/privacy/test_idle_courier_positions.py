@@ -26,7 +26,7 @@ from services.calls.call import Call
 from services.calls.caller import Caller
 from services.calls.methods import METHOD_TABLE
 from services.calls.worker import TRACK
-from services.worker.views.page_tokens import encode_token
+from services.worker.methods.page_tokens import encode_token
 from tests.support.broken import HandClock
 from tests.support.hand_market import HandMarket, hand_market
 from tests.support.kit import HERE, START, LatLng, place_at, spec

@@ -26,7 +26,7 @@ from services.runtime.warm_process import WarmProcess
 from services.worker.recovery import summaries
 from services.worker.recovery.restoring import restore
 from services.worker.recovery.summaries import Summaries, extend_whole_measures, load_whole_measures
-from tests.services.backoffice.reports.markets import busy_log
+from tests.office.reports.markets import busy_log
 from tests.sizes import Size, costly
 from tests.support.hosting import market_host
 from tests.support.stream import go_online

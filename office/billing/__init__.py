@@ -1,0 +1,1 @@
+"""Monthly accounts: view, export, settle and correct them."""

@@ -1,0 +1,115 @@
+"""Map spreadsheet columns to order fields, using the user's choices first, then headings, then cell contents."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from zoneinfo import ZoneInfo
+
+from office.imports.cells import parse_slot, tidy
+from office.imports.columns import (
+    ADDRESS_KEYS,
+    BILLING,
+    COLUMNS,
+    SHIPPING,
+    WINDOWS,
+    normalize_name,
+    parse_heading,
+)
+
+# Headings that could mean either a house number or a row number.
+_NUMBER_NAMES = ("nr", "no", "n", "num", "number", "numero", "nummer")
+# A time column is treated as this window column if every cell contains both a start and an end.
+_WINDOW_FOR = {"date": "window", **{key: window for window, keys in WINDOWS.items() for key in keys}}
+
+
+def clean_heading(name: str) -> str:
+    """Collapse a heading onto one line and remove invisible characters."""
+    return "".join(filter(str.isprintable, " ".join(name[:100].split())))
+
+
+@dataclass(frozen=True, slots=True)
+class Naming:
+    """Maps a file's headings to COLUMNS keys.
+
+    Attributes:
+        choices: The user's (heading, COLUMNS key) pairs, oldest first. An empty key means that the column is ignored.
+        has_clients: Whether an operator is importing the file. In a shop's file, "Client" is the shop's own customer.
+    """
+
+    choices: tuple[tuple[str, str], ...] = ()
+    has_clients: bool = False
+
+    def is_header(self, names: Sequence[str]) -> bool:
+        """Return whether the names include a destination column, meaning an address or a latitude."""
+        columns, _ = self.find_columns({column: clean_heading(name) for column, name in enumerate(names)}, {})
+        return "address" in columns or "latitude" in columns
+
+    def find_columns(
+        self, headings: Mapping[int, str], texts: Mapping[int, Sequence[str]]
+    ) -> tuple[dict[str, int], list[str]]:
+        """Return the column number for each key, and the keys whose column is a guess that the user should check.
+
+        Args:
+            headings: Each column's heading, keyed by column number.
+            texts: Each column's non-empty cells.
+        """
+        numbers = {heading.casefold(): column for column, heading in headings.items()}
+        chosen_keys = {heading.casefold(): key for heading, key in self.choices}
+        names = (heading.casefold() for heading, _ in self.choices)
+        chosen = {chosen_keys[name]: numbers[name] for name in names if name in numbers}
+
+        # The user's choices take precedence, and shipping columns are preferred to billing columns.
+        meanings = {column: parse_heading(heading) for column, heading in headings.items()}
+        ranked = sorted(
+            (column for name, column in numbers.items() if name not in chosen_keys), key=meanings.__getitem__
+        )
+        streets = [column for column in ranked if meanings[column].key == "address"]
+        street = chosen.get("address", next(iter(streets), None))
+        guesses = dict(_guess_by_cells({column: headings[column] for column in ranked}, texts, street))
+
+        candidates = defaultdict[str, list[int]](list)
+        for column in sorted(ranked, key=guesses.__contains__):
+            key, party, _ = meanings[column]
+            # Never combine a billing city with a shipping street, or vice versa.
+            if key in ADDRESS_KEYS and street is not None and {party, meanings[street].party} == {BILLING, SHIPPING}:
+                continue
+            candidates[guesses.get(column, key)].append(column)
+
+        found = {key: columns[0] for key, columns in candidates.items()} | chosen
+        if not self.has_clients:
+            found.pop("client", None)
+        if "items" not in found:
+            found.pop("quantity", None)
+
+        columns = {key: found[key] for key in COLUMNS if key in found}
+        unchosen = (key for key in columns if key not in chosen)
+        return columns, [key for key in unchosen if len(candidates[key]) > 1 or columns[key] in guesses]
+
+
+def _guess_by_cells(
+    headings: Mapping[int, str], texts: Mapping[int, Sequence[str]], street: int | None
+) -> Iterator[tuple[int, str]]:
+    """Yield (column number, key) for each column that is better identified by its contents than by its heading.
+
+    ``street`` is the number of the address column.
+    """
+    streets = [] if street is None else texts.get(street, [])
+    lacks_numbers = 2 * sum(bool(re.search(r"\d", text)) for text in streets) <= len(streets)
+
+    for column, heading in sorted(headings.items(), reverse=True):
+        cells = texts.get(column)
+        if not cells:
+            continue
+
+        name = normalize_name(heading)
+        key = parse_heading(heading).key
+        if name == "name" and all(re.fullmatch(r"\S*\d\S*", text) for text in cells):  # such as #1001
+            yield column, "reference"
+        elif name in _NUMBER_NAMES and lacks_numbers and column > 1 and street in (column - 1, column + 1):
+            yield column, "house_number"
+            lacks_numbers = False
+        elif key in _WINDOW_FOR and all(parse_slot(tidy(text), ZoneInfo("UTC")) for text in cells):
+            yield column, _WINDOW_FOR[key]

@@ -1,0 +1,58 @@
+"""Parse uploaded spreadsheets in a child process, so that a slow file cannot stall the market."""
+
+from __future__ import annotations
+
+import signal
+from concurrent.futures import BrokenExecutor
+
+from office.imports.headings import Naming
+from office.imports.orders import OrderList, read_orders
+from office.imports.sheets import ZIP_MAGIC, build_unreadable_error
+from services.runtime.warm_process import WarmProcess
+
+# CSV files up to this size are parsed in-process, which takes only a few milliseconds.
+MAX_INLINE_BYTES = 10_000
+# The CPU time limit per file in the child process. A wall-clock limit would reject valid files on a busy machine.
+CPU_LIMIT_S = 8.0
+
+
+class OrderReader:
+    """Parses files in a killable child process, because even a few KiB of XLSX can keep openpyxl busy for minutes."""
+
+    def __init__(self, limit_s: float = CPU_LIMIT_S) -> None:
+        self._process = WarmProcess()
+        self._limit_s = limit_s
+        # Cache the last result, because each page of an import resends the whole file.
+        self._last_read: tuple[bytes, Naming | None, OrderList] | None = None
+
+    def close(self) -> None:
+        self._process.close()
+
+    async def read(self, content: bytes, naming: Naming | None = None) -> OrderList:
+        """Read the orders in a file, raising InvalidField if it is unusable or takes too long to parse."""
+        if len(content) <= MAX_INLINE_BYTES and not content.startswith(ZIP_MAGIC):
+            return read_orders(content, naming)
+
+        if self._last_read is not None:
+            last_content, last_naming, orders = self._last_read
+            if last_content == content and last_naming == naming:
+                return orders
+
+        try:
+            orders = await self._process.run(_read_with_cpu_limit, content, naming, self._limit_s)
+        except BrokenExecutor:
+            raise build_unreadable_error(
+                "took too long to read: copy the orders into a new file, or save it as CSV"
+            ) from None
+
+        self._last_read = (content, naming, orders)
+        return orders
+
+
+def _read_with_cpu_limit(content: bytes, naming: Naming | None, limit_s: float) -> OrderList:
+    """Read the orders in a file. The OS kills this process if it exceeds the CPU time limit."""
+    signal.setitimer(signal.ITIMER_PROF, limit_s)
+    try:
+        return read_orders(content, naming)
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)

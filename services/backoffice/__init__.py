@@ -1,1 +1,0 @@
-"""Back-office features: address search, spreadsheet imports, and statutory reports as HTML and PDF."""

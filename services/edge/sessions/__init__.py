@@ -1,0 +1,1 @@
+"""Browser sessions and device tokens: signing in, cookies and signing out."""

@@ -1,0 +1,123 @@
+"""Geocoders replace the index. Small servers respond in their documented formats."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+
+import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
+
+from gig.client import InvalidRequest, Unavailable, ride
+from gig.v1 import job_service_pb2 as job_service_pb
+from office.addresses import handlers
+from office.addresses.geocoders import Geocoder
+from tests.support.addresses import ALDOSA, BIXES
+
+SECRET = "Secretstreet"
+
+
+def features(**properties: str) -> dict:
+    geometry = {"type": "Point", "coordinates": [1.501, 42.502]}
+    return {
+        "type": "FeatureCollection",
+        "features": [{"type": "Feature", "geometry": geometry, "properties": properties}],
+    }
+
+
+HOUSE = {"housenumber": "5", "street": "Carrer Major", "country": "Andorra"}
+PHOTON = features(**HOUSE, type="house", postcode="AD100", city="Aldosa", osm_key="building")
+PELIAS = features(**HOUSE, layer="address", name="5 Carrer Major", postalcode="AD100", locality="Aldosa")
+NOMINATIM = {
+    "lat": "42.502",
+    "lon": "1.501",
+    "addresstype": "building",
+    "name": "",
+    "display_name": "5, Carrer Major, Aldosa, AD100, Andorra",
+    "address": {
+        "house_number": "5",
+        "road": "Carrer Major",
+        "village": "Aldosa",
+        "postcode": "AD100",
+        "country": "Andorra",
+    },
+}
+RESPONSES = {
+    "photon": {"/geo/api": PHOTON, "/geo/reverse": PHOTON},
+    "pelias": {"/geo/v1/autocomplete": PELIAS, "/geo/v1/search": PELIAS, "/geo/v1/reverse": PELIAS},
+    "nominatim": {"/geo/search": [NOMINATIM], "/geo/reverse": NOMINATIM},
+}
+
+
+@asynccontextmanager
+async def geocoder(kind: str, respond: Callable[[web.BaseRequest], Awaitable[web.Response]]) -> AsyncIterator[Geocoder]:
+    server = RawTestServer(respond)
+    await server.start_server(access_log=None)
+    try:
+        yield Geocoder(f"{kind}+http://127.0.0.1:{server.port}/geo/?api_key=key")
+    finally:
+        await server.close()
+
+
+@pytest.mark.parametrize("kind", RESPONSES)
+async def test_each_geocoder_searches_names_positions_and_locates_orders(rider, switch, kind) -> None:
+    asked = []
+
+    async def respond(request: web.BaseRequest) -> web.Response:
+        asked.append(request.url)
+        return web.json_response(RESPONSES[kind][request.path])
+
+    async with geocoder(kind, respond) as switch.source:
+        (found,) = await rider.search_addresses("carrer maj", near=(42.512345, 1.512345))
+        assert (found.kind, found.place.label) == (job_service_pb.ADDRESS_KIND_HOUSE, "Carrer Major 5, AD100 Aldosa")
+        assert (found.place.position.latitude, found.place.position.longitude) == (42.502, 1.501)
+        assert "2345" not in str(asked[0])
+        assert await rider.reverse_geocode(ALDOSA) == found
+        assert (await rider.place(ride("5 C/ Major, Aldosa, Andorra", BIXES))).stops[0].place == found.place
+        assert (await rider.place(ride("Carrer Major 5, Apt 3", BIXES))).stops[0].details.instructions == "Apt 3"
+        assert "Apt" not in str(asked[-1])
+        for contradicted in ("Carrer Major 6, Aldosa", "Carrer Major 5, AD200", "Carrer Major 5, Bixes"):
+            with pytest.raises(InvalidRequest, match="no clear match"):
+                await rider.place(ride(contradicted, BIXES))
+    assert {url.path for url in asked} == {*RESPONSES[kind]}
+    assert all(("api_key" in url.query) == (kind == "pelias") for url in asked)
+
+
+@pytest.mark.parametrize(
+    ("status", "body"), [(500, SECRET), (429, SECRET), (200, SECRET), (200, "[1]"), (200, '{"features": [{}]}')]
+)
+async def test_a_failing_geocoder_is_unavailable_and_no_log_has_the_text(rider, switch, caplog, status, body) -> None:
+    async def respond(_request: web.BaseRequest) -> web.Response:
+        return web.Response(status=status, text=body)
+
+    caplog.set_level(logging.DEBUG)
+    async with geocoder("photon", respond) as switch.source:
+        with pytest.raises(Unavailable) as failed:
+            await rider.search_addresses(SECRET)
+    assert failed.value.reason == "GEOCODER_UNAVAILABLE"
+    assert "the geocoder at 127.0.0.1 failed" in caplog.text
+    assert SECRET not in caplog.text
+
+
+async def test_a_silent_geocoder_delays_no_other_order_and_has_a_time_limit(rider, switch, monkeypatch) -> None:
+    asked = asyncio.Event()
+    ended = asyncio.Event()
+
+    async def respond(_request: web.BaseRequest) -> web.Response:
+        asked.set()
+        await ended.wait()
+        return web.json_response(PHOTON)
+
+    async with geocoder("photon", respond) as switch.source:
+        monkeypatch.setattr(handlers, "TIME_LIMIT_S", 60)
+        waiting = asyncio.create_task(rider.place(ride("Carrer Major 5", BIXES)))
+        await asked.wait()
+        await rider.place(ride(ALDOSA, BIXES))
+        monkeypatch.setattr(handlers, "TIME_LIMIT_S", 0)
+        with pytest.raises(Unavailable, match="took over 0 s"):
+            await rider.search_addresses(SECRET)
+        ended.set()
+        await waiting
