@@ -25,6 +25,7 @@ from services.calls.caller import EDGE
 from services.edge.edge import Edge, EdgeConfig, load_edge_config
 from services.local.postgres import EmbeddedPostgres
 from services.metrics.prometheus import EmbeddedPrometheus, reserve_port, watch_alertmanager
+from services.office_interface import load_office
 from services.runtime.disks import register_disks
 from services.runtime.market_settings import resolve_market_settings
 from services.runtime.metrics import Registry, make_process_registry
@@ -133,9 +134,10 @@ class Server:
         stop = stop_event()
 
         # Validate all settings before touching the database.
+        office = load_office()
         market_settings = resolve_market_settings(self._settings)
         configs = load_market_configs(market_settings.values())
-        edge_config = load_edge_config(self._settings)
+        edge_config = load_edge_config(self._settings, office.open_pages)
 
         dsn = self._settings.database_url or self._start_postgres()
         try:
@@ -152,7 +154,9 @@ class Server:
                 disks = register_disks(
                     {"data_dir": self._settings.data_dir, "backups": self._settings.backups}, registry
                 )
-                markets = Markets(self._settings, configs, pool, dsn, registry, backups=backups, disks=disks)
+                markets = Markets(
+                    self._settings, configs, pool, dsn, registry, office.open_handlers, backups=backups, disks=disks
+                )
                 for disk in disks:
                     markets.supervision.start(disk.keep_measuring())
                 if self._postgres is None:

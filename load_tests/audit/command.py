@@ -14,9 +14,10 @@ from load_tests.traces.errors import exit_on_trace_error
 from services.analysis.page import write_page
 from services.audit import run_audit
 from services.audit.observations import AuditError
-from services.audit.report import build_audit_page, print_audit
+from services.audit.report import build_audit_page
 from services.audit.stored_market import observe_recent_offers, store_audit
 from services.cli import options
+from services.cli.audit_output import print_audit
 from services.cli.failures import USAGE, fail
 from services.cli.stored_log import fetch_log_length, open_stored_log
 from services.runtime.progress import progress_bar

@@ -30,6 +30,7 @@ from matching.solve.round import solve
 from services.cli.data.travel import parse_profile
 from services.local.osrm import fetch_route_table, get_graph_path, install_osrm, run_routed
 from services.local.roads import MISSING_EXTRA, prepare
+from services.office_interface import load_office
 
 CANDIDATES = 20
 # The size of a round with bundles.
@@ -64,7 +65,8 @@ def run(
             print_progress(f"Preparing {extract or 'a generated city'}")
             prepared = Path(scratch, "city")
             began = time.perf_counter()
-            prepare(extract or _write_grid_extract(Path(scratch, "city.osm")), prepared, [travel_profile])
+            source = extract or _write_grid_extract(Path(scratch, "city.osm"))
+            prepare(source, prepared, [travel_profile], load_office().write_map_files)
             prepare_s = round(time.perf_counter() - began, 1)
 
         return {"prepare_s": prepare_s} | _measure_city(

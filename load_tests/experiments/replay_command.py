@@ -44,8 +44,9 @@ from load_tests.traces.errors import exit_on_trace_error
 from load_tests.traces.options import FormatName, Since, Until, Zones, build_read_options
 from load_tests.traces.reading import Trace, find_format, read_trace
 from services.analysis.page import Row, Section
-from services.audit.report import label_audits, print_audit
+from services.audit.report import label_audits
 from services.cli import options
+from services.cli.audit_output import print_audit
 from services.cli.failures import USAGE, fail
 from services.runtime.process import rare_collections
 from services.runtime.progress import ProgressCallback, progress_bar

@@ -29,8 +29,8 @@ from scipy.spatial import KDTree
 from geo.travel.models import StraightLine
 from geo.units import Point
 from gig.v1 import job_service_pb2 as job_service_pb
-from office.addresses.index import get_addresses_path
 from office.addresses.ranking import HOUSE, LOCALITY, PLACE, STREET
+from services.local.roads import get_addresses_path
 from services.routing.street_names import join_words, split_words, to_terms
 
 # Settlement ranks, largest first, and the reach (typical radius) of each in metres.

@@ -16,7 +16,6 @@ import numpy as np
 import shapely
 
 from dispatcher.core.errors import DispatchError, MarketUnavailable, NotAllowed, UnclearAddress, WrongState
-from dispatcher.core.messages import find_messages_with_paths
 from dispatcher.core.roles import Role
 from dispatcher.log import lookups
 from dispatcher.market import queries
@@ -26,7 +25,7 @@ from geo.zones.zone_set import Rule, ZoneSet
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import types_pb2 as types_pb
-from office.addresses.parsing import has_note, split_note
+from office.addresses.parsing import get_zone_country, has_note, split_note
 from office.addresses.ranking import (
     MAX_LABEL_LENGTH,
     AddressSource,
@@ -36,10 +35,10 @@ from office.addresses.ranking import (
     rank_candidates,
 )
 from office.addresses.recipients import Recipients
-from office.imports.cells import get_zone_country
 from services.calls.call import Call
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
+from services.worker.office_methods import NO_GEOCODER, find_places_to_geocode
 
 # The total timeout for all address lookups in one request, in wall seconds.
 TIME_LIMIT_S = 3.0
@@ -51,7 +50,6 @@ REMEMBERED_JOBS = 1000
 MAX_RECIPIENTS = 3
 # The maximum length of StopDetails.instructions.
 MAX_INSTRUCTIONS = 1000
-NO_SOURCE = "this market cannot look up addresses: send a position with latitude and longitude instead"
 
 
 class Addresses:
@@ -120,19 +118,12 @@ class Addresses:
 
         Retries are not geocoded again, because the market recognises them by the digest of the original request.
         """
-        places = [
-            (path, place) for path, place in find_messages_with_paths(call.request, types_pb.Place) if place.address
-        ]
+        places = find_places_to_geocode(call)
         if not places or await self._is_repeated(call):
             return
 
-        for _, place in places:
-            if place.HasField("position"):
-                place.label = place.label or place.address
-                place.ClearField("address")
-
         try:
-            await self._locate_places(call.request, [(path, place) for path, place in places if place.address])
+            await self._locate_places(call.request, places)
         except DispatchError:
             # An earlier attempt may have succeeded in the meantime.
             if not await self._is_repeated(call):
@@ -140,9 +131,6 @@ class Addresses:
 
     async def _locate_places(self, request: Any, places: list[tuple[str, types_pb.Place]]) -> None:
         """Geocode a request's places, given as (field path, place) pairs. Raises the same errors as ``locate``."""
-        if not places:
-            return
-
         recipients = await self.load_recipients(getattr(request, "client_id", ""))
         spec = getattr(request, "spec", job_pb.JobSpec())
         details_by_path = {"spec.pickup": spec.content.pickup, "spec.dropoff": spec.content.dropoff}
@@ -237,7 +225,7 @@ class Addresses:
     async def _use_source(self, field: str = "") -> AsyncIterator[AddressSource]:
         """Yield the address source and apply a timeout to the block. ``field`` is the field to cite in errors."""
         if self._source is None:
-            raise WrongState("NO_GEOCODER", f"{field}: {NO_SOURCE}" if field else NO_SOURCE)
+            raise WrongState("NO_GEOCODER", f"{field}: {NO_GEOCODER}" if field else NO_GEOCODER)
 
         try:
             async with asyncio.timeout(TIME_LIMIT_S):

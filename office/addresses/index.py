@@ -70,11 +70,6 @@ HANDICAP_M = {STREET: 30.0, PLACE: 40.0, LOCALITY: NEAR_M}
 NUMBER_SUFFIXES = frozenset({"bis", "ter"})
 
 
-def get_addresses_path(network: Path) -> Path:
-    """Return the path of a road network's address file."""
-    return network.with_name(f"{network.name}.addresses.zip")
-
-
 class AddressIndex:
     """A market's address index. Implements office.addresses.ranking.AddressSource.
 

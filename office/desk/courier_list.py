@@ -16,7 +16,7 @@ from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import people_service_pb2 as people_pb
 from office.desk.job_list import check_zone, search_ids
 from services.worker.host.market_runtime import MarketRuntime
-from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_cursor, encode_token
+from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_cursor, decode_number, encode_token
 from services.worker.streams.sessions import Sessions
 
 # --- Filter
@@ -182,3 +182,24 @@ def _to_listed_courier(runtime: MarketRuntime, sessions: Sessions, courier_id: s
         live_position=runtime.positions.get_live_position(courier_id),
         connected=sessions.is_connected(courier_id),
     )
+
+
+async def list_profiles(
+    runtime: MarketRuntime, request: people_pb.ListProfilesRequest
+) -> people_pb.ListProfilesResponse:
+    """Return a page of the matching client and courier profiles, sorted by name."""
+    start = decode_number(request.page_token, default=0)
+    end = start + (request.page_size or DEFAULT_PAGE_SIZE)
+
+    def view(market: Market) -> people_pb.ListProfilesResponse:
+        profiles = search_profiles(market, request.text)
+        if request.role:
+            profiles = [profile for profile in profiles if request.role in profile.roles]
+        profiles.sort(
+            key=lambda profile: (normalise_text(profile.display_name or profile.person_id), profile.person_id)
+        )
+
+        next_page = encode_token(end) if end < len(profiles) else ""
+        return people_pb.ListProfilesResponse(profiles=profiles[start:end], next_page_token=next_page)
+
+    return await runtime.read(view)

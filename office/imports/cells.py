@@ -17,12 +17,12 @@ from typing import NamedTuple, TypeVar
 from zoneinfo import ZoneInfo
 
 import phonenumbers
-from babel.core import get_global
 from babel.dates import get_day_names, get_month_names
 from babel.numbers import get_currency_name, get_currency_symbol
 
 from dispatcher.core.errors import InvalidField
 from dispatcher.core.money import SYMBOLS, get_currency_digits
+from office.addresses.parsing import get_zone_country
 from services.runtime.local_times import parse_time
 
 T = TypeVar("T")
@@ -52,13 +52,6 @@ def require_one_meaning(meanings: set[T], column: str, expected: str, reason: st
     if len(meanings) > 1:
         raise InvalidField(column, f"is ambiguous: write {expected}", reason)
     return next(iter(meanings))
-
-
-def get_zone_country(zone: ZoneInfo) -> str | None:
-    """Return a time zone's country code, such as "DE", or None if it is unknown."""
-    zone_name = get_global("zone_aliases").get(zone.key, zone.key)
-    code: str = get_global("zone_territories").get(zone_name, "")
-    return code if code in phonenumbers.SUPPORTED_REGIONS else None
 
 
 # --- Numbers

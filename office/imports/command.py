@@ -29,7 +29,7 @@ from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, USAGE, fail
 from services.cli.operate import finding
-from services.cli.operate.finding import format_price, parse_place
+from services.cli.operate.finding import format_place, format_price, parse_place
 from services.cli.output import print_table, show_progress
 
 Client = Annotated[str, typer.Option(help="ID of the paying client.", show_default=False)]
@@ -289,12 +289,3 @@ def _format_value(key: str, text: str, currency_code: str, zone: tzinfo) -> str:
     if text and key.endswith(("_after", "_before")):
         return f"{datetime.fromisoformat(text).astimezone(zone):%Y-%m-%d %H:%M}"
     return f"{int(text) / 1000:g} kg" if key == "weight" else text
-
-
-def format_place(place: types_pb.Place) -> str:
-    """Return a place's name or address, falling back to its coordinates."""
-    if name := place.label or place.address:
-        return name
-    if place.HasField("position"):
-        return f"{place.position.latitude:.5f},{place.position.longitude:.5f}"
-    return ""

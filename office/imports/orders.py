@@ -21,6 +21,7 @@ from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import HOUR_US, set_time, to_unix_us
 from gig.v1 import job_pb2 as job_pb
 from gig.v1 import types_pb2 as types_pb
+from office.addresses.parsing import get_zone_country
 from office.imports import cells as parsers
 from office.imports.cells import Moment, require_one_meaning, tidy
 from office.imports.columns import ARTICLE_KEYS, COLUMNS, COUNT_KEYS, WINDOWS
@@ -325,7 +326,7 @@ def parse_job_spec(cells: Cells, kind: types_pb.JobKind.ValueType, context: Pars
     if phone := tidy(cells.get("phone", "")):
         expected = "one whole phone number, with its leading 0 or its country code, such as +376 123 456"
         details.phone = require_one_meaning(
-            parsers.parse_phone(phone, parsers.get_zone_country(context.zone)), "phone", expected, "BAD_PHONE"
+            parsers.parse_phone(phone, get_zone_country(context.zone)), "phone", expected, "BAD_PHONE"
         )
     if details.ListFields():
         # For a ride, the contact is the passenger, who is at the pickup.
@@ -562,7 +563,7 @@ def _flag_ambiguous_dates(orders: Sequence[OrderRow], zone: ZoneInfo) -> Iterato
         for order in orders
     ]
     counts = count_dates({text: 1 for dates in dates_by_order for text in dates.values()})
-    is_foreign = counts.day_first if parsers.get_zone_country(zone) == "US" else counts.month_first
+    is_foreign = counts.day_first if get_zone_country(zone) == "US" else counts.month_first
 
     for order, dates in zip(orders, dates_by_order, strict=True):
         unclear_keys = [key for key, text in dates.items() if is_foreign and count_dates({text: 1}).unclear]

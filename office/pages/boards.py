@@ -9,11 +9,11 @@ from aiohttp import hdrs, web
 from pydantic_core import to_json
 
 from dispatcher.core.errors import InvalidField
+from dispatcher.core.roles import Role
 from dispatcher.measures import CATALOGUE
 from dispatcher.measures.declaration import Measure
 from dispatcher.measures.units import COMMON_PARTS
 from office.pages.curves import WINDOWS_S, NoCurves, Scope, fetch_curves
-from services.calls import access
 from services.edge.http.requests import get_requested_market
 from services.edge.markets.router import Router
 from services.edge.sessions import sign_in
@@ -22,6 +22,7 @@ from services.metrics.boards.server import CLUSTER
 from services.runtime.metrics import PrometheusStatus
 
 Choice = TypeVar("Choice")
+CURVE_READERS = (Role.OPERATOR,)
 
 
 async def serve_catalogue(router: Router, _request: web.Request) -> web.Response:
@@ -43,7 +44,7 @@ def _describe_measure(measure: Measure) -> dict[str, Any]:
 async def serve_curves(router: Router, prometheus: PrometheusStatus, request: web.Request) -> web.Response:
     """Serve GET /live/curves?board=gig-pay&period=3600: the time series, or the ``reason`` they are unavailable."""
     # Require a token even if other pages are public, because at night a time series may describe a single person.
-    sign_in.check_role(request, access.PAGES["live/curves"])
+    sign_in.check_role(request, CURVE_READERS)
     caller = sign_in.require_caller(request)
     market_id = router.choose_page_market(get_requested_market(request), caller)
     allowed_ids = router.market_ids(caller)

@@ -26,11 +26,11 @@ from services.edge.auth.provider import Discovery, Provider, ProviderError, prov
 from services.edge.auth.tokens import Tokens
 from services.edge.http.requests import get_own_origin
 from services.edge.sessions import cookies
+from services.edge.sessions.sign_in import START
 from services.runtime.settings import Settings, parse_lifetime
 
 log = logging.getLogger(__name__)
 
-START = "/session/start"
 CALLBACK = "/session/callback"
 # Stores a pending sign-in's secret and return page. It is SameSite=Lax so that the provider's redirect includes it.
 ATTEMPT = cookies.Cookie("gig-sign-in", CALLBACK, "Lax")

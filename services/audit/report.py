@@ -1,4 +1,4 @@
-"""Present an audit as terminal tables, charts and an HTML page."""
+"""Present an audit as tables, charts and an HTML page."""
 
 from __future__ import annotations
 
@@ -7,16 +7,12 @@ from collections.abc import Mapping, Sequence
 
 import plotly.graph_objects as go
 from plotly.subplots import make_subplots
-from rich import box
-from rich.table import Column, Table
-from rich.text import Text
 
 from dispatcher.core.money import get_minor_units_per_unit
 from services.analysis.page import CaptionedChart, Page, Row, Section
 from services.audit.description import SHARES, Description, Figures
 from services.audit.observations import format_counts
 from services.audit.results import Audit, Verdict, get_title
-from services.cli.output import print_table
 
 PAY_NOTE = (
     "Pay is before costs and excludes tips. Waiting and driving to pickups are not counted, so pay per hour is not a"
@@ -60,23 +56,6 @@ def label_audits(audits: Mapping[tuple[str, int], Audit]) -> dict[str, Audit]:
     return {f"{label}, seed {seed}" if has_seeds else label: audit for (label, seed), audit in audits.items()}
 
 
-def print_audit(name: str, audit: Audit) -> None:
-    """Print the pay statistics, followed by the findings."""
-    print(f"Audit of {name}: {_describe_input(audit)}\n")
-    print_table(Table(show_header=False, box=None), audit.description.list_facts())
-    for section in build_audit_sections(audit):
-        print(f"\n{section.title}")
-        columns = (Column(head, justify="left" if section.is_text else "right") for head in section.columns)
-        table = Table(*columns, box=box.SIMPLE, show_edge=False, pad_edge=False)
-        table.columns[0].no_wrap = not section.is_text
-        for row in section.rows:
-            table.add_row(*map(Text, row.cells), style="bold red" if row.clear else "")
-        print_table(table)
-        print(section.text)
-
-    print(*(f"Warning: {text}" for text in audit.description.warnings), *audit.notes, "", sep="\n")
-
-
 def build_audit_page(name: str, audit: Audit) -> Page:
     """Build the one-page report for `gig audit`."""
     found = {test: finding for test, finding in audit.findings.items() if finding.verdict is Verdict.FOUND}
@@ -84,7 +63,7 @@ def build_audit_page(name: str, audit: Audit) -> Page:
     notes = Section("Input", "", ("notes",), [Row((note,)) for note in audit.notes], is_text=True)
     return Page(
         title=f"Audit of {name}",
-        lead=f"{_describe_input(audit)}. {PAY_NOTE}",
+        lead=f"{describe_input(audit)}. {PAY_NOTE}",
         facts=audit.description.list_facts(),
         charts=[*_draw_description(audit.description), *draw_audits({"": audit})],
         sections=[*build_audit_sections(audit), *([notes] if audit.notes else [])],
@@ -93,7 +72,8 @@ def build_audit_page(name: str, audit: Audit) -> Page:
     )
 
 
-def _describe_input(audit: Audit) -> str:
+def describe_input(audit: Audit) -> str:
+    """Say how many offers or trips were audited."""
     completed = audit.description.overall["trips"] + sum(audit.description.excluded.values())
     noun = "trips" if audit.offers == completed else "offers"
     text = f"{audit.offers:,} {'simulated ' if audit.is_simulated else ''}{noun}"

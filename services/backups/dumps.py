@@ -15,12 +15,11 @@ from typing import Any
 from urllib.parse import unquote
 
 from dispatcher.log.backup import BackupError
-from office.addresses import index as address_index
 from services.runtime.process import end_with_parent
 from services.runtime.progress import ProgressCallback
 
 # Photos are stored alongside the dumps, and the server reloads addresses from the map's address file.
-TABLES_WITHOUT_ROWS = ("proof_file", "address_index", "address_market", *address_index.TABLES)
+TABLES_WITHOUT_ROWS = ("proof_file", "address_*")
 # pg_restore writes its SET statements within this many lines of the start of its output.
 HEADER_LINES = 30
 # pg_restore 17 and later emit this setting, which older servers reject.

@@ -16,7 +16,6 @@ from dispatcher.log.connecting import Connector
 from dispatcher.log.sql import Connection, query, transaction
 from dispatcher.policy import preset_names
 from geo.travel.roads.files import RoadsError, get_network_folder, load_tables
-from office.addresses.index import get_addresses_path
 from services.backups.dumps import write_dump
 from services.backups.folder import (
     DATA_FILES,
@@ -43,7 +42,7 @@ from services.backups.folder import (
 )
 from services.edge.auth.issuing import JWKS_FILE, KEY_FILE
 from services.local.postgres_programs import find_client_programs
-from services.local.roads import get_street_tiles_path
+from services.local.roads import get_addresses_path, get_street_tiles_path
 from services.runtime.market_settings import resolve_market_settings
 from services.runtime.settings import FILE, Settings
 

@@ -66,26 +66,19 @@ class Rule:
         return role in self.all or self.about is not About.NAMED
 
 
-_EVERYBODY = tuple(Role)
+EVERYBODY = tuple(Role)
 # The roles that may access each HTTP path (without its leading slash). None of these pages exposes other people's data.
 PAGES: Mapping[str, Collection[Role]] = {
     "metrics": (Role.OPERATOR, Role.RESEARCHER),
     "sd": (Role.OPERATOR, Role.RESEARCHER),
-    "healthz": _EVERYBODY,
-    "readyz": _EVERYBODY,
-    "openapi.json": _EVERYBODY,
-    "live/markets": _EVERYBODY,
-    "live/catalogue": (*PRIVILEGED, Role.REPRESENTATIVE),
-    "live/curves": (Role.OPERATOR,),
-    "live/map": _EVERYBODY,
-    "live/tiles/{version}/{zoom}/{x}/{y}": _EVERYBODY,
-    "track/job": _EVERYBODY,
-    "osmand/{key}": _EVERYBODY,
-    "session": _EVERYBODY,
-    "session/start": _EVERYBODY,
-    "session/callback": _EVERYBODY,
-    "session/renew": _EVERYBODY,
-    "session/token": _EVERYBODY,
-    "session/preview": _EVERYBODY,
-    "session/codes": _EVERYBODY,
+    "healthz": EVERYBODY,
+    "readyz": EVERYBODY,
+    "openapi.json": EVERYBODY,
+    "live/markets": EVERYBODY,
+    "track/job": EVERYBODY,
+    "osmand/{key}": EVERYBODY,
+    "session": EVERYBODY,
+    "session/token": EVERYBODY,
+    "session/preview": EVERYBODY,
+    "session/codes": EVERYBODY,
 }

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache
 from importlib import import_module
-from importlib.metadata import EntryPoint, entry_points, version
+from importlib.metadata import EntryPoint, version
 from typing import Annotated, Any
 
 import typer
@@ -18,7 +18,7 @@ import typer.main
 from typer.core import TyperCommand, TyperGroup
 
 from services.cli.failures import FAILED, USAGE, fail, warn
-from services.runtime.extras import install_advice
+from services.runtime.extras import find_entry_points, install_advice
 
 # --- Missing extras
 
@@ -57,7 +57,7 @@ def exit_on_missing_extra() -> Iterator[None]:
 # --- Commands
 
 # The entry point group for additional commands. A command's top-level package may define COMMAND_HELP, a dictionary
-# that maps the command's name to its one-line summary in `gig --help`.
+# that maps the command's name to its one-line summary in `gig --help`. A name such as "job.import" adds a subcommand.
 GROUP = "gig.commands"
 # This layer's built-in commands, each with its import path and its one-line summary for `gig --help`.
 COMMANDS = {
@@ -75,7 +75,6 @@ COMMANDS = {
     "postgres": ("services.cli.server.postgres:postgres_app", "Install or locate the embedded PostgreSQL server."),
     "nats": ("services.cli.server.nats:nats_app", "Install or locate the NATS server used by clusters."),
     "measures": ("services.cli.data.measures:measures", "Show how a market treats and pays its couriers."),
-    "report": ("office.reports.command:report_app", "Draft EU Platform Work Directive documents."),
     "tables": ("services.cli.data.tables:tables", "Export a market's event log as analytics tables. *"),
     "observe": ("services.cli.server.observe:observe", "Run Prometheus for a cluster or a running server."),
     "keys": ("services.cli.server.token:keys_app", "Create token signing keys and publish the public keys."),
@@ -85,7 +84,6 @@ COMMANDS = {
     "ledger": ("services.cli.data.ledger:ledger_app", "Check that a market's ledger balances."),
     "job": ("services.cli.operate.jobs:job_app", "Place, import, find, cancel or track jobs."),
     "courier": ("services.cli.operate.couriers:courier_app", "Find and admit couriers."),
-    "month": ("office.billing.command:month_app", "Show, export or settle monthly balances."),
     "invite": ("services.cli.operate.invite:invite", "Print a single-use sign-in link and QR code."),
     "policy": ("services.cli.operate.policy:policy_app", "Show, compare or publish policies."),
     "travel": ("services.cli.data.travel:travel_app", "Fit travel times and prepare road networks."),
@@ -160,6 +158,7 @@ class LazyCommand(TyperCommand):
     def __init__(self, entry: EntryPoint, summary: str) -> None:
         super().__init__(entry.name, help=summary)
         self._entry = entry
+        self.subcommands: dict[str, EntryPoint] = {}
 
     def load(self) -> Any:
         """Import and return the command, which may be a group."""
@@ -168,6 +167,8 @@ class LazyCommand(TyperCommand):
 
         target = self._entry.load()
         if isinstance(target, typer.Typer):
+            for name, entry in self.subcommands.items():
+                target.command(name)(entry.load())
             parent.add_typer(target, name=self._entry.name)
         else:
             parent.command(name=self._entry.name)(target)
@@ -248,7 +249,12 @@ def _find_commands() -> dict[str, LazyCommand]:
     for name, (import_path, summary) in COMMANDS.items():
         commands[name] = LazyCommand(EntryPoint(name, import_path, GROUP), summary)
 
-    for entry in entry_points(group=GROUP):
+    for entry in find_entry_points(GROUP):
+        group, _, subcommand = entry.name.partition(".")
+        if subcommand:
+            commands[group].subcommands[subcommand] = entry
+            continue
+
         package = import_module(entry.module.partition(".")[0])
         summary = getattr(package, "COMMAND_HELP", {}).get(entry.name, "")
         commands.setdefault(entry.name, LazyCommand(entry, summary))

@@ -8,6 +8,7 @@ from typing import Final
 
 from services.cluster.bus.nats_bus import join_cluster
 from services.edge.edge import Edge, load_edge_config
+from services.office_interface import load_office
 from services.runtime.cluster_settings import ClusterSettings, get_advertised_address
 from services.runtime.event_loop import LoopMonitor
 from services.runtime.metrics import make_process_registry
@@ -30,7 +31,7 @@ async def run_edge(settings: ClusterSettings) -> None:
         PortTaken: The edge cannot listen on an address.
     """
     stop = stop_event()
-    config = load_edge_config(settings)
+    config = load_edge_config(settings, load_office().open_pages)
     registry = make_process_registry()
 
     async with join_cluster(settings, settings.process_name, ROLE) as bus:

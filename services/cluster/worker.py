@@ -22,6 +22,7 @@ from services.cluster.bus.nats_bus import NatsBus, join_cluster
 from services.cluster.bus.presence import Peers
 from services.cluster.operations import DRAIN, HAND_OVER, HOLD_BACK, SERVED_STATES, find_standbys
 from services.cluster.replica import Replica, ReplicaMetrics
+from services.office_interface import load_office
 from services.runtime.cluster_settings import ClusterSettings, get_advertised_address
 from services.runtime.market_settings import resolve_market_settings
 from services.runtime.metrics import make_process_registry, serve_status
@@ -290,7 +291,9 @@ async def run_worker(settings: ClusterSettings) -> None:
 
     database = Connector(settings.database_url)
     pool = await open_pool(database, CONNECTIONS)
-    markets = Markets(settings, (), pool, settings.database_url, registry, may_be_empty=True)
+    markets = Markets(
+        settings, (), pool, settings.database_url, registry, load_office().open_handlers, may_be_empty=True
+    )
 
     try:
         async with join_cluster(settings, worker_id, ROLE) as bus:

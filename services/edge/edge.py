@@ -11,8 +11,6 @@ from functools import partial
 
 from aiohttp import web
 
-from office.pages.base_map import BaseMaps, open_base_maps
-from office.pages.provider_sign_in import Redirects
 from services.calls.bus import Bus
 from services.calls.tracing import add_tracing
 from services.edge.admit import AdmissionControl
@@ -25,7 +23,7 @@ from services.edge.auth.tls import Certificates, TlsError, TlsFiles
 from services.edge.auth.tokens import Tokens
 from services.edge.grpc.server import RpcOptions, RpcServer
 from services.edge.http.connections import HttpLimits
-from services.edge.http_server import HttpOptions, HttpServer
+from services.edge.http_server import HttpOptions, HttpServer, OpenPages, Pages
 from services.edge.limits.limits import Limits, Quotas
 from services.edge.limits.queue_probe import QueueProbe
 from services.edge.markets.router import Router
@@ -46,7 +44,7 @@ GRACE_S = 5.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EdgeConfig:
-    """An edge's keys, certificates, limits and map tiles.
+    """An edge's keys, certificates, limits and web apps.
 
     Attributes:
         certificates: The TLS certificates, or None to serve without TLS.
@@ -59,14 +57,15 @@ class EdgeConfig:
     grpc_connections: int
     http_limits: HttpLimits
     token_required: frozenset[str]
-    base_maps: BaseMaps
+    pages: Pages | None
 
 
-def load_edge_config(settings: Settings) -> EdgeConfig:
-    """Load the keys, certificates and map tiles specified in the settings. Raises SettingsError."""
+def load_edge_config(settings: Settings, open_pages: OpenPages | None = None) -> EdgeConfig:
+    """Load the keys, certificates and web apps specified in the settings. Raises SettingsError."""
     grpc_connections, http_limits = _compute_connection_limits(settings)
+    tokens = build_token_verifier(settings)
     return EdgeConfig(
-        tokens=build_token_verifier(settings),
+        tokens=tokens,
         certificates=_load_certificates(settings),
         quotas=Quotas(
             calls_per_second=settings.calls_per_second,
@@ -79,7 +78,7 @@ def load_edge_config(settings: Settings) -> EdgeConfig:
         grpc_connections=grpc_connections,
         http_limits=http_limits,
         token_required=settings.token_required,
-        base_maps=open_base_maps(settings),
+        pages=open_pages(settings, tokens) if open_pages else None,
     )
 
 
@@ -180,11 +179,9 @@ class Edge:
             visitors_per_address=settings.anonymous_viewers_per_address,
             web_origins=settings.web_origins,
             certificate_required=settings.tls_client_ca is not None,
-            base_maps=config.base_maps,
-            is_simulated=settings.clock_file is not None,
             prometheus=self.prometheus,
             public_url=settings.public_url,
-            redirects=Redirects(settings, config.tokens, self._provider) if self._provider else None,
+            pages=config.pages,
         )
         self._http = HttpServer(router, registry, admission, call_metrics, http_options)
 

@@ -1,25 +1,24 @@
-"""The HTTP server for the API, web UI, metrics, service discovery and health checks."""
+"""The HTTP server for the API, metrics, service discovery and health checks."""
 
 from __future__ import annotations
 
 import asyncio
 import ssl
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 
 import aiohttp_cors
 from aiohttp import web
 
 from dispatcher.core.errors import NotAllowed
+from dispatcher.core.roles import Role
 from gig.v1 import bus_pb2 as bus_pb
-from office.pages import assets, boards
-from office.pages.base_map import BaseMaps
-from office.pages.provider_sign_in import CALLBACK, START, Redirects
 from services.calls import access
 from services.calls.tracing import add_tracing
 from services.edge.admit import AdmissionControl
+from services.edge.auth.tokens import Tokens
 from services.edge.connect import methods, openapi, osmand, tracking
 from services.edge.connect.methods import Backend, StreamLimits
 from services.edge.connect.streams import Shutdown
@@ -31,6 +30,7 @@ from services.edge.serve import CallMetrics
 from services.edge.sessions import cookies, sign_in
 from services.edge.sessions.sign_in import LoginCodes
 from services.runtime.metrics import PortTaken, PrometheusStatus, Registry, status_routes
+from services.runtime.settings import Settings
 
 # --- Cross-origin requests (CORS)
 
@@ -89,8 +89,6 @@ OPEN_BY_SETTING = {
     "readyz": "health",
     "openapi.json": "reflection",
 }
-# The base map never needs a token: it has no personal data, and people open tracking links without a token.
-STREETS = ("live/map", "live/tiles/")
 
 # The maximum share of connections that each kind of stream may use. The rest are reserved for ordinary requests.
 APP_STREAM_SHARE = 0.5
@@ -99,6 +97,29 @@ PAGE_STREAM_SHARE = 0.1  # pages viewed by all other roles
 PAGES_PER_PERSON = 4
 # The rate limit charges /metrics as this many requests, because it takes that much longer to render.
 METRICS_COST = 10
+
+
+class Pages(Protocol):
+    """The office's web apps. Paths have no leading slash.
+
+    Attributes:
+        roles: The roles that may access each path that serves data, as in ``services.calls.access.PAGES``.
+        without_token: The paths in ``roles`` that are public, whatever the settings say.
+        static_paths: The paths that serve no data, and thus have no access rule.
+    """
+
+    roles: Mapping[str, Collection[Role]]
+    without_token: Collection[str]
+    static_paths: Collection[str]
+
+    def add_to(
+        self, app: web.Application, router: Router, prometheus: PrometheusStatus, draining: asyncio.Event
+    ) -> None:
+        """Add the routes. ``draining`` is set when the server starts to shut down."""
+
+
+# Raises SettingsError if a setting of the web apps is unusable.
+OpenPages = Callable[[Settings, Tokens], Pages]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,7 +132,7 @@ class HttpOptions:
         web_origins: The origins whose browser apps may call the API.
         certificate_required: Whether apps need a client certificate to call the API. The web UI never needs one.
         public_url: The ``public_url`` setting.
-        redirects: The OpenID Connect sign-in flow, or None if there is no identity provider.
+        pages: The web apps, if any.
     """
 
     token_required: frozenset[str]
@@ -120,11 +141,9 @@ class HttpOptions:
     visitors_per_address: int
     web_origins: tuple[str, ...]
     certificate_required: bool
-    base_maps: BaseMaps
-    is_simulated: bool
     prometheus: PrometheusStatus
     public_url: str = ""
-    redirects: Redirects | None = None
+    pages: Pages | None = None
 
 
 class HttpServer:
@@ -141,7 +160,8 @@ class HttpServer:
         self._connections = Connections(limits, self._limits.count_refused)
         self._token_required = options.token_required
         self._router = router
-        self._base_maps = options.base_maps
+        self._roles = dict(access.PAGES)
+        self._without_token: Collection[str] = ()
         self._shutdown = Shutdown()
         self._draining = asyncio.Event()
 
@@ -155,7 +175,7 @@ class HttpServer:
             send_s=limits.request_s,
         )
 
-        app = web.Application(middlewares=[assets.security_headers, requests.error_boundary, self._admit])
+        app = web.Application(middlewares=[requests.security_headers, requests.error_boundary, self._admit])
         app[sign_in.ADMISSION] = admission
         app[sign_in.LOGIN_CODES] = LoginCodes()
         app[requests.BODY_LIMIT_S] = limits.body_s
@@ -167,10 +187,6 @@ class HttpServer:
                 web.get("/sd", self.processes),
                 web.get("/openapi.json", openapi.openapi),
                 web.get("/live/markets", self._markets),
-                web.get("/live/catalogue", partial(boards.serve_catalogue, router)),
-                web.get("/live/curves", partial(boards.serve_curves, router, options.prometheus)),
-                web.get("/live/map", self._map),
-                web.get(r"/live/tiles/{version}/{zoom:\d{1,2}}/{x:\d{1,9}}/{y:\d{1,9}}", self._tile),
                 web.post("/track/job", partial(tracking.track, router)),
                 *osmand.routes(backend),
                 web.get("/session", sign_in.session),
@@ -180,17 +196,17 @@ class HttpServer:
                 web.post("/session/token", sign_in.issue_token),
                 web.post("/session/codes", sign_in.issue_code),
                 *methods.routes(backend, certificate_required=options.certificate_required),
-                *assets.routes(demo_end=self._draining if options.is_simulated else None),
             ]
         )
-        if (redirects := options.redirects) is not None:
-            app[sign_in.REDIRECTS] = redirects
-            app.router.add_get(START, redirects.start)
-            app.router.add_get(CALLBACK, redirects.callback)
-            app.router.add_post("/session/renew", sign_in.renew)
+        static_paths: Collection[str] = ()
+        if (pages := options.pages) is not None:
+            pages.add_to(app, router, options.prometheus, self._draining)
+            self._roles.update(pages.roles)
+            self._without_token = pages.without_token
+            static_paths = pages.static_paths
 
         app.on_response_prepare.append(sign_in.store_renewed_token)
-        _check_pages(app)
+        _check_routes(app, {*self._roles, *methods.PATHS, *static_paths})
         allow_origins(app, options.web_origins, {*methods.CONTRACT_PATHS, "openapi.json", "session/token"})
 
         # With handler_cancellation, aiohttp cancels a request's handler when the client disconnects.
@@ -250,16 +266,16 @@ class HttpServer:
 
         if caller is None:
             self._limits.charge_request(requests.get_client_address(request), METRICS_COST if path == "metrics" else 1)
-        elif path in access.PAGES:
+        elif path in self._roles:
             self._limits.charge_calls(caller)
 
         cookies.check_origin(request, for_apps=path in methods.CONTRACT_PATHS or path == "session/token")
-        if path in access.PAGES and request.method != "DELETE":
+        if path in self._roles and request.method != "DELETE":
             await sign_in.check_signed_in(request)
 
-        roles = access.PAGES.get(path)
+        roles = self._roles.get(path)
         name = OPEN_BY_SETTING.get(path.partition("/")[0])
-        if roles is not None and name in self._token_required and not path.startswith(STREETS):
+        if roles is not None and name in self._token_required and path not in self._without_token:
             sign_in.check_role(request, roles)
             if name == "metrics" and self._router.market_ids(caller) != self._router.market_ids():
                 raise NotAllowed("NOT_YOUR_MARKET", f"{request.path} covers all markets: use a token for all of them")
@@ -273,31 +289,18 @@ class HttpServer:
     async def _markets(self, request: web.Request) -> web.Response:
         return web.json_response(self._router.market_ids(sign_in.get_viewer(request)))
 
-    async def _map(self, request: web.Request) -> web.Response:
-        return await self._base_maps.describe(self._choose_map_market(request), request)
-
-    async def _tile(self, request: web.Request) -> web.Response:
-        return await self._base_maps.tile(self._choose_map_market(request), request)
-
-    def _choose_map_market(self, request: web.Request) -> str:
-        market_id = requests.get_requested_market(request)
-        viewer = sign_in.get_viewer(request)
-        if viewer is None:
-            return tracking.choose_public_market(self._router, market_id)
-        return self._router.choose_page_market(market_id, viewer)
-
 
 def _get_page_path(resource: web.AbstractResource | None) -> str:
     """Return a route's path in the form used as a key in the access table."""
     return "" if resource is None else resource.canonical[1:]
 
 
-def _check_pages(app: web.Application) -> None:
+def _check_routes(app: web.Application, known_paths: Collection[str]) -> None:
     """Raise LookupError if any route is missing an access rule, which prevents the server from starting.
 
     API methods have their own rules. Static files and pages that contain no data do not need one.
     """
     for resource in app.router.resources():
         path = _get_page_path(resource)
-        if path not in access.PAGES and path not in methods.PATHS and path not in assets.PATHS:
-            raise LookupError(f"/{path} has no access rule in services.calls.access")
+        if path not in known_paths:
+            raise LookupError(f"/{path} has no access rule")

@@ -6,7 +6,7 @@ import fcntl
 import os
 import re
 import shutil
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from importlib.util import find_spec
@@ -23,6 +23,8 @@ from services.runtime.progress import ProgressCallback, ignore_progress
 from services.runtime.settings import SettingsError
 
 MISSING_EXTRA = f"reading an OpenStreetMap extract requires the roads extra. {install_advice('roads')}"
+# Writes a network's street map and address file, given the extract, its streets and the network's path.
+WriteMapFiles = Callable[[Path, Sequence[Street], Path], None]
 
 
 def open_roads(path: Path) -> RoadTable:
@@ -38,13 +40,22 @@ def get_street_tiles_path(network: Path) -> Path:
     return network.with_name(f"{network.name}.pmtiles")
 
 
+def get_addresses_path(network: Path) -> Path:
+    """Return the path of a road network's address file."""
+    return network.with_name(f"{network.name}.addresses.zip")
+
+
 def get_default_network_path(extract: Path) -> Path:
     """Return the default network path for an extract, which is the extract's path without its extensions."""
     return extract.parent / re.sub(r"(?<=.)(\.(osm|xml|pbf|gz|bz2))+\Z", "", extract.name)
 
 
 def prepare(
-    extract: Path, out: Path, profiles: Collection[Profile], progress: ProgressCallback = ignore_progress
+    extract: Path,
+    out: Path,
+    profiles: Collection[Profile],
+    write_map_files: WriteMapFiles | None,
+    progress: ProgressCallback = ignore_progress,
 ) -> dict[Profile, BuiltTable]:
     """Build a road network from an extract.
 
@@ -52,6 +63,7 @@ def prepare(
         extract: An .osm, .osm.gz, .osm.bz2 or .osm.pbf file.
         out: The output path, without an extension. Any existing network is kept until the new one is complete.
         profiles: The profiles to prepare.
+        write_map_files: Adds the files that the web apps and address search need, unless it is None.
         progress: Called with the fraction completed and a description of the next step.
 
     Returns:
@@ -60,12 +72,10 @@ def prepare(
     Raises:
         RoadsError: The ``roads`` extra is missing, the extract is unusable, OSRM fails, or ``out`` is not writable.
     """
-    if find_spec("osmium") is None or find_spec("mapbox_vector_tile") is None:
+    if find_spec("osmium") is None or (write_map_files and find_spec("mapbox_vector_tile") is None):
         raise RoadsError(MISSING_EXTRA)
 
-    from office.addresses.extract import write_addresses
-    from office.pages.street_tiles import write_street_tiles
-    from services.local.osm_extract import copy_extract, read_landmarks, read_streets
+    from services.local.osm_extract import copy_extract, read_streets
 
     if not extract.is_file():
         raise RoadsError(f"{extract} does not exist: specify an OpenStreetMap extract such as city.osm.pbf")
@@ -84,11 +94,9 @@ def prepare(
         except RoadsError as error:
             raise RoadsError(f"{extract}: {error}") from error
 
-        progress(TABLES_END, "Drawing the map")
-        write_street_tiles(streets, list(read_landmarks(copy)), get_street_tiles_path(draft))
-
-        progress(0.95, "Collecting the addresses")
-        write_addresses(copy, draft)
+        if write_map_files:
+            progress(TABLES_END, "Drawing the map and collecting the addresses")
+            write_map_files(copy, streets, draft)
 
     return tables
 

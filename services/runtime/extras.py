@@ -1,8 +1,14 @@
-"""Installation hints for optional dependencies. They assume a clone, as the project is not on a package index."""
+"""Find the higher layers' entry points, and explain how to install optional dependencies.
+
+The instructions assume a clone, as the project is not on a package index.
+"""
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator
+from importlib import import_module
+from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
 
 # The Makefile target that installs each extra. `make setup` installs any that are not listed.
@@ -18,3 +24,16 @@ def install_advice(extra: str) -> str:
     else:
         command = f"{sys.executable} -m pip install '.[{extra}]'"
     return f"In your clone of gig-dispatch, run: {command}"
+
+
+def find_entry_points(group: str) -> Iterator[EntryPoint]:
+    """Yield a group's entry points, skipping those whose top-level package is absent."""
+    for entry in entry_points(group=group):
+        package = entry.module.partition(".")[0]
+        try:
+            import_module(package)
+        except ModuleNotFoundError as error:
+            if error.name != package:
+                raise
+        else:
+            yield entry

@@ -18,7 +18,7 @@ from dispatcher.market.queries.tracking import traffic_factors
 from gig.v1 import job_pb2 as job_pb
 from gig.v1.types_pb2 import VehicleType
 from services.ingest.intake import JUMP, STALE
-from services.worker.attention import items as attention
+from services.worker.attention.items import count_items
 from services.worker.dispatch.loops import Dispatch
 from services.worker.host.order_outcomes import MAX_CLIENTS
 from services.worker.market_host import MarketHost
@@ -286,7 +286,7 @@ FAMILIES = (
         GaugeMetricFamily,
         "gig_attention_items",
         "Items returned by ListAttention, by kind",
-        lambda market: attention.count_items(market.host.overview),
+        lambda market: count_items(market.host.overview),
         "kind",
     ),
     _Family(

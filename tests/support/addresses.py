@@ -10,7 +10,8 @@ from xml.sax.saxutils import quoteattr
 import asyncpg
 
 from office.addresses.extract import write_addresses
-from office.addresses.index import AddressIndex, get_addresses_path
+from office.addresses.index import AddressIndex
+from services.local.roads import get_addresses_path
 
 Point = tuple[float, float]
 # The villages are 5 km apart.

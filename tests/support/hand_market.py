@@ -24,8 +24,7 @@ from gig.v1 import policy_pb2 as policy_pb
 from gig.v1 import rating_service_pb2_grpc as rating_rpc
 from gig.v1 import transparency_service_pb2_grpc as transparency_rpc
 from office.addresses.ranking import AddressSource
-from office.desk.history import PastOverviews
-from office.imports.reader import OrderReader
+from office.handlers import OfficeHandlers
 from services.edge.admit import AdmissionControl
 from services.edge.auth.issuing import JWKS_FILE, load_development_issuer
 from services.edge.auth.keys import KeyFile
@@ -127,15 +126,14 @@ async def hand_market(
 
     rerun_process = WarmProcess()
     zone_reader = ZoneReader()
-    order_reader = OrderReader()
+    office = OfficeHandlers(pool, postgres.dsn)
     no_offers = NoOffers(postgres.dsn, None, rerun_process)
     erasures = Erasures(host.erasure_parts, postgres.dsn)
-    transparency = TransparencyService(host.runtime, host.readings, host.audit, no_offers, erasures, postgres.dsn)
-    past_process = WarmProcess()
-    proofs = LogService(host.runtime, postgres.dsn, past_process)
-    past_overviews = PastOverviews(postgres.dsn, past_process)
+    transparency = TransparencyService(host.runtime, host.readings, host.audit, no_offers, erasures)
+    seal_process = WarmProcess()
+    proofs = LogService(host.runtime, postgres.dsn, seal_process)
     previews = PolicyPreviews(host.runtime, lambda: host.memory, postgres.dsn)
-    worker = MarketWorker(host, transparency, proofs, past_overviews, previews, zone_reader, order_reader, addresses)
+    worker = MarketWorker(host, transparency, proofs, previews, zone_reader, office.attach(host, addresses))
     rpc = RpcServer(worker, admission, CallMetrics(registry), RpcOptions("127.0.0.1:0", MAX_MESSAGE, 100))
 
     await host.start()
@@ -151,6 +149,6 @@ async def hand_market(
         await host.stop()
         await rpc.stop(0)
         rerun_process.close()
-        past_process.close()
+        seal_process.close()
         zone_reader.close()
-        order_reader.close()
+        office.close()

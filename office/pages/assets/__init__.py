@@ -19,12 +19,6 @@ from services.edge.http.connections import get_connection
 from services.edge.http.requests import MARKET_PARAMETER, Handler, get_requested_market
 
 WEB = Path(str(resources.files("office") / "web"))
-# Plotly needs inline styles, and MapLibre starts its workers from a blob.
-POLICY = (
-    "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data: blob:; worker-src 'self' blob:; "
-    "frame-ancestors 'none'"
-)
-HEADERS = {"Content-Security-Policy": POLICY, "X-Content-Type-Options": "nosniff", "Referrer-Policy": "same-origin"}
 # Maps each page's path, without the leading slash, to its folder in office/web.
 PAGES = {"": "desk", "me": "me", "orders": "orders", "track": "tracking", "courier": "courier", "measures": "measures"}
 DEMO_END = "demo/end"
@@ -48,17 +42,6 @@ def routes(*, demo_end: asyncio.Event | None = None) -> list[web.AbstractRouteDe
         web.get(f"/{SERVICE_WORKER}", _service_worker),
         web.static("/assets", WEB),
     ]
-
-
-@web.middleware
-async def security_headers(request: web.Request, handler: Handler) -> web.StreamResponse:
-    """Add headers that stop pages from loading third-party content, and stop other sites from embedding them."""
-    response = await handler(request)
-    if not response.prepared:
-        response.headers.update(HEADERS)
-        if request.path.startswith("/assets/"):  # after an upgrade, browsers must not mix old and new modules
-            response.headers.setdefault("Cache-Control", "no-cache")
-    return response
 
 
 def _make_page_handler(folder: str, is_simulated: bool) -> Handler:

@@ -38,6 +38,7 @@ from services.cli import options
 from services.cli.failures import FAILED, USAGE, exit_on_error, fail, warn
 from services.cli.output import print_table
 from services.local.roads import get_default_network_path, open_roads, prepare
+from services.office_interface import load_office
 from services.runtime.progress import progress_bar
 from services.runtime.settings import Settings
 
@@ -155,7 +156,7 @@ def roads(
     profiles = sorted(set(map(parse_profile, profile or PROFILES)))
     out = out or get_default_network_path(extract)
     with exit_on_error(), progress_bar("Preparing") as progress:
-        builds = prepare(extract, out, profiles, progress)
+        builds = prepare(extract, out, profiles, load_office().write_map_files, progress)
 
     if as_json:
         network = {"network": out.name, "path": str(out), "profile": min(builds).name.lower()}

@@ -112,3 +112,12 @@ def describe_reservation_and_change(job: job_pb.Job, time_zone: tzinfo) -> list[
         )
 
     return sentences
+
+
+def format_place(place: types_pb.Place) -> str:
+    """Return a place's name or address, falling back to its coordinates."""
+    if name := place.label or place.address:
+        return name
+    if place.HasField("position"):
+        return f"{place.position.latitude:.5f},{place.position.longitude:.5f}"
+    return ""

@@ -32,7 +32,6 @@ from gig.v1 import job_pb2 as job_pb
 from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1 import operations_service_pb2 as operations_pb
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from office.imports import command as orders
 from services.cli import options
 from services.cli.connection import RunningServer, to_command_terms, with_server
 from services.cli.failures import USAGE, fail, report_violations, warn
@@ -41,8 +40,6 @@ from services.cli.operate.finding import describe_reservation_and_change
 from services.cli.output import print_table
 
 job_app = typer.Typer(help="Place, import, find, cancel or track jobs.", no_args_is_help=True)
-job_app.command("place")(orders.place)
-job_app.command("import")(orders.import_jobs)
 
 # --- Search
 
@@ -94,8 +91,8 @@ def list_jobs(
             _format_lateness(job, now_us),
             job.client_name or job.client_id,
             names.get(job.courier_id) or job.courier_id,
-            orders.format_place(job.stops[FIRST].place),
-            orders.format_place(get_dropoff(job).place),
+            finding.format_place(job.stops[FIRST].place),
+            finding.format_place(get_dropoff(job).place),
         )
     print_table(table)
 
@@ -143,7 +140,7 @@ def _build_stops_table(job: job_pb.Job) -> Table:
             format_choice(job_pb.StopPurpose, stop.purpose),
             format_choice(job_pb.StopState, stop.state),
             stop.details.contact_name,
-            orders.format_place(stop.place),
+            finding.format_place(stop.place),
         )
     return table
 

@@ -37,6 +37,7 @@ from services.cli.server.market_folder import DATA_DIR, MAX_AMOUNT, POLICY_FILE,
 from services.cli.server.postgres import install
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError, SystemUser
 from services.local.roads import prepare
+from services.office_interface import load_office
 from services.runtime.progress import progress_bar
 from services.runtime.settings import FILE, parse_map_centre
 
@@ -462,5 +463,6 @@ def _prepare_map(folder: Path, vehicles: Sequence[types_pb.VehicleType.ValueType
         return False
 
     with progress_bar("Preparing the map") as progress:
-        prepare(Path(os.path.expanduser(extract)), folder / ROADS, _get_profiles(vehicles), progress)
+        source = Path(os.path.expanduser(extract))
+        prepare(source, folder / ROADS, _get_profiles(vehicles), load_office().write_map_files, progress)
     return True

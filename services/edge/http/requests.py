@@ -213,3 +213,28 @@ async def error_boundary(request: web.Request, handler: Handler) -> web.StreamRe
         resource = request.match_info.route.resource
         path = resource.canonical if resource is not None else "a page"
         return build_error_response(failure_to_status(path, error), error)
+
+
+# --- Security headers
+
+# Plotly needs inline styles, and MapLibre starts its workers from a blob.
+CONTENT_POLICY = (
+    "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data: blob:; worker-src 'self' blob:; "
+    "frame-ancestors 'none'"
+)
+SECURITY_HEADERS = {
+    "Content-Security-Policy": CONTENT_POLICY,
+    "X-Content-Type-Options": "nosniff",
+    "Referrer-Policy": "same-origin",
+}
+
+
+@web.middleware
+async def security_headers(request: web.Request, handler: Handler) -> web.StreamResponse:
+    """Add headers that stop pages from loading third-party content, and stop other sites from embedding them."""
+    response = await handler(request)
+    if not response.prepared:
+        response.headers.update(SECURITY_HEADERS)
+        if request.path.startswith("/assets/"):  # after an upgrade, browsers must not mix old and new modules
+            response.headers.setdefault("Cache-Control", "no-cache")
+    return response

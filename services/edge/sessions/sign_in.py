@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import Protocol
 
 from aiohttp import web
 
@@ -16,7 +17,6 @@ from dispatcher.core.errors import DispatchError, NotAllowed, Unauthenticated
 from dispatcher.core.roles import Role
 from dispatcher.core.times import SECOND
 from dispatcher.market.state.devices import SESSION_US
-from office.pages.provider_sign_in import START, Redirects
 from services.calls.caller import AUTHORIZATION, Caller
 from services.calls.device_tokens import CODE, PREFIXES, TOKEN, TOKEN_LIFE_S
 from services.calls.errors import FailedCall
@@ -93,10 +93,20 @@ class LoginCodes:
 
 # --- Sessions
 
+
+class ProviderSignIn(Protocol):
+    """The sign-in flow through an identity provider, which the web apps add at START."""
+
+    async def renew(self, request: web.Request) -> web.Response: ...
+
+    def sign_out_url(self, request: web.Request) -> str: ...
+
+
+START = "/session/start"
 ADMISSION = web.AppKey("admission", AdmissionControl)
 LOGIN_CODES = web.AppKey("login_codes", LoginCodes)
 # Set only on a server with an identity provider.
-REDIRECTS = web.AppKey("redirects", Redirects)
+REDIRECTS = web.AppKey[ProviderSignIn]("redirects")
 # The request key that stores the caller, or the error that prevented authentication.
 _CALLER = web.RequestKey[Caller | DispatchError | FailedCall]("caller")
 # The request key that stores an invited browser's renewed token, which the response writes to the cookie.

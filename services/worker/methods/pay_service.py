@@ -1,4 +1,4 @@
-"""PayService: courier and reviewer pay statements, account balances, monthly accounting, tips and expenses."""
+"""PayService: courier and reviewer pay statements, account balances, tips and expenses."""
 
 from __future__ import annotations
 
@@ -10,10 +10,8 @@ from dispatcher.market import queries
 from dispatcher.market.job_model.loads import extract_courier_part
 from dispatcher.pricing.tariffs import saturate
 from gig.v1 import job_pb2 as job_pb
-from gig.v1 import months_pb2 as months_pb
 from gig.v1 import pay_service_pb2 as pay_pb
 from gig.v1 import types_pb2 as types_pb
-from office.billing import handlers
 from services.calls.call import Call
 from services.worker.host.idempotency import build_request_key
 from services.worker.host.market_runtime import MarketRuntime
@@ -121,18 +119,6 @@ class PayService:
 
     async def _read_balance(self, person_id: str) -> types_pb.PersonBalance:
         return await self._runtime.read(lambda market: queries.balance(market, person_id))
-
-    async def get_month(self, call: Call[months_pb.GetMonthRequest]) -> months_pb.GetMonthResponse:
-        return await handlers.get_month(self._runtime, call.request)
-
-    async def list_month_lines(self, call: Call[months_pb.ListMonthLinesRequest]) -> months_pb.ListMonthLinesResponse:
-        return await handlers.list_lines(self._runtime, call.request)
-
-    async def get_timesheet(self, call: Call[months_pb.GetTimesheetRequest]) -> months_pb.GetTimesheetResponse:
-        return await handlers.get_timesheet(self._runtime, call.request)
-
-    async def export_month(self, call: Call[months_pb.ExportMonthRequest]) -> months_pb.ExportMonthResponse:
-        return await handlers.export(self._runtime, call)
 
     async def add_tip(self, call: Call[pay_pb.AddTipRequest]) -> pay_pb.AddTipResponse:
         command = build_command(self._runtime, call)

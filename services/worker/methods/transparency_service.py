@@ -29,7 +29,6 @@ from dispatcher.measures.declaration import Measure, Values
 from dispatcher.measures.units import SINCE_THE_START
 from dispatcher.pricing.tariffs import saturate
 from gig.v1 import transparency_service_pb2 as transparency_pb
-from office.reports.handlers import Reports
 from services.calls.call import Call
 from services.worker.host.devices import check_recent_sign_in
 from services.worker.host.idempotency import build_request_key
@@ -54,7 +53,7 @@ _WORD = re.compile(r"[\w-]+")
 
 
 class TransparencyService:
-    """Shows people how the market treats them. ``dsn`` is the database URL, for child processes."""
+    """Shows people how the market treats them."""
 
     def __init__(
         self,
@@ -63,14 +62,12 @@ class TransparencyService:
         audit: StoredAudit,
         no_offers: NoOffers,
         erasures: Erasures,
-        dsn: str,
     ) -> None:
         self._runtime = runtime
         self._readings = readings
         self._audit = audit
         self._no_offers = no_offers
         self._erasures = erasures
-        self._reports = Reports(runtime, dsn)
 
     async def list_decisions(
         self, call: Call[transparency_pb.ListDecisionsRequest]
@@ -253,9 +250,6 @@ class TransparencyService:
             ],
             audit=self._audit.summary,
         )
-
-    async def get_report(self, call: Call[transparency_pb.GetReportRequest]) -> transparency_pb.GetReportResponse:
-        return await self._reports.get(call)
 
     async def _find_own_decision(self, decision_id: str, person_id: str) -> lookups.FoundDecision | None:
         """Return a decision about a person, or None. Of their pre-erasure decisions, only standing changes match."""

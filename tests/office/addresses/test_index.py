@@ -13,8 +13,8 @@ import pytest
 from dispatcher.core.errors import MarketUnavailable
 from gig.client import place
 from gig.v1.job_service_pb2 import ReverseGeocodeRequest
-from office.addresses.index import get_addresses_path
 from office.addresses.ranking import HOUSE, Candidate, find_clear_match, rank_candidates
+from services.local.roads import get_addresses_path
 from services.routing.street_names import split_words
 from tests.support.addresses import ALDOSA, BIXES, beside, index_of, write_villages
 from tests.support.data import require_data

@@ -19,9 +19,11 @@ from gig.v1 import operations_lists_pb2 as lists_pb
 from gig.v1.courier_service_pb2 import AnswerOfferRequest, GoOfflineRequest
 from gig.v1.job_service_pb2 import CancelJobRequest, PlaceJobRequest
 from gig.v1.operations_service_pb2 import AdmitCourierRequest
+from office.desk.courier_list import list_couriers
+from office.desk.job_list import list_jobs
+from office.desk.timeline import get_timeline
 from services.calls.call import Call
 from services.calls.caller import Caller
-from services.worker.methods.operations_service import OperationsService
 from tests.support.broken import ZONES, BrokenMarket, broken_market, broken_policy
 from tests.support.kit import intervention, spec
 
@@ -33,14 +35,13 @@ class Desk:
 
     def __init__(self, market: BrokenMarket) -> None:
         self.market = market
-        host = market.host
-        self._service = OperationsService(host.runtime, host.live_jobs, host.sessions, host.courier_views)
+        self._host = market.host
 
     async def page(self, token: str = "", size: int = 0, **conditions: Any) -> Any:
         request = lists_pb.OperationsServiceListJobsRequest(
             filter=lists_pb.JobFilter(**conditions), page_size=size, page_token=token
         )
-        return await self._service.list_jobs(Call("OperationsService/ListJobs", OLU, request))
+        return await list_jobs(self._host.runtime, self._host.live_jobs, request)
 
     async def jobs(self, **conditions: Any) -> list[str]:
         return [job.job_id for job in (await self.page(**conditions)).jobs]
@@ -49,14 +50,14 @@ class Desk:
         request = lists_pb.ListCouriersRequest(
             filter=lists_pb.CourierFilter(**conditions), page_size=size, page_token=token
         )
-        return await self._service.list_couriers(Call("OperationsService/ListCouriers", OLU, request))
+        return await list_couriers(self._host.runtime, self._host.sessions, request)
 
     async def couriers(self, **conditions: Any) -> list[str]:
         return [one.courier.courier_id for one in (await self.couriers_page(**conditions)).couriers]
 
     async def history(self, **subject: str) -> list[lists_pb.TimelineEntry]:
         request = lists_pb.GetTimelineRequest(**subject)
-        answer = await self._service.get_timeline(Call("OperationsService/GetTimeline", OLU, request))
+        answer = await get_timeline(self._host.runtime, Call("OperationsService/GetTimeline", OLU, request))
         return list(answer.entries)
 
     async def cancel(self, job_id: str, reason: str = "") -> None:

@@ -18,6 +18,7 @@ from services.edge.auth.claims import subject_to_id
 from services.edge.auth.tokens import Tokens
 from services.edge.edge import Edge, load_edge_config
 from services.edge.limits.limits import Limits, Quotas
+from services.office_interface import load_office
 from services.runtime.metrics import Registry
 from tests.support.provider import FakeProvider, fake_provider
 
@@ -31,7 +32,7 @@ async def idp() -> AsyncIterator[FakeProvider]:
 @pytest.fixture
 async def http(idp, tmp_path) -> AsyncIterator[aiohttp.ClientSession]:
     settings = idp.settings(tmp_path, grpc_address="127.0.0.1:0", http_address="127.0.0.1:0")
-    edge = Edge(settings, load_edge_config(settings), MemoryBus(), Registry())
+    edge = Edge(settings, load_edge_config(settings, load_office().open_pages), MemoryBus(), Registry())
     await edge.start()
     url = f"http://127.0.0.1:{edge.ports['http']}"
     jar = aiohttp.CookieJar(unsafe=True)

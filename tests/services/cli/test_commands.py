@@ -14,13 +14,14 @@ import typer.main
 from typer.testing import CliRunner
 
 import load_tests
+import office
 from services.cli.failures import FAILED, USAGE
 from services.cli.main import COMMANDS, EXTRAS, READERS, app
 from tests.support.sources import declared, distribution, distributions
 
 ROOT = Path(__file__).parents[3]
 CLI = CliRunner()
-LINES = {name: line for name, (_, line) in COMMANDS.items()} | load_tests.COMMAND_HELP
+LINES = {name: line for name, (_, line) in COMMANDS.items()} | load_tests.COMMAND_HELP | office.COMMAND_HELP
 
 
 def plain(text: str) -> str:

@@ -14,6 +14,7 @@ from playwright.async_api import Browser, Page, expect
 from dispatcher import policy
 from dispatcher.core.roles import Role
 from gig.client import AsyncOperatorClient
+from office.pages.routes import ROLES
 from office.reports import files
 from services.calls.access import PAGES
 from services.calls.caller import bearer
@@ -138,7 +139,7 @@ async def test_a_representative_gets_no_page_with_live_data(desk: Desk) -> None:
     headers = dict(bearer(desk.process.wallet.token(Role.REPRESENTATIVE, "rita")))
     allowed = set()
     async with aiohttp.ClientSession(desk.url, headers=headers) as http:
-        for path in PAGES:
+        for path in (*PAGES, *ROLES):
             async with http.get("/" + re.sub(r"\{\w+\}", "1", path)) as response:
                 allowed |= set() if response.status == 403 else {path}
     assert {path for path in allowed if not path.startswith("session")} == {

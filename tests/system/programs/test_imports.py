@@ -11,12 +11,13 @@ from pathlib import Path
 import pytest
 
 import load_tests
+import office
 from load_tests.traces.generated import generate_day
 from load_tests.traces.writing import write_trace
 from services.cli.main import COMMANDS
 
 ROOT = Path(__file__).parents[3]
-LINES = {name: line for name, (_, line) in COMMANDS.items()} | load_tests.COMMAND_HELP
+LINES = {name: line for name, (_, line) in COMMANDS.items()} | load_tests.COMMAND_HELP | office.COMMAND_HELP
 HEAVY = (
     "numpy",
     "pandas",
@@ -119,7 +120,7 @@ OF_THE_SERVER = (
 
 def test_every_command_that_calls_a_server_has_its_imports_checked() -> None:
     operating = {name for name, (place, _) in COMMANDS.items() if place.startswith("services.cli.operate.")}
-    assert {call.split()[0] for call in CALLS} == operating - {"zones"}  # which checks geometries itself
+    assert {call.split()[0] for call in CALLS} == operating - {"zones"} | {"month"}  # which checks geometries itself
 
 
 @pytest.mark.parametrize(

@@ -21,6 +21,7 @@ from gig.v1 import types_pb2 as types_pb
 from load_tests.cities.city import GeneratedCity
 from load_tests.load_generator.people.tokens import Wallet
 from load_tests.load_generator.processes.server import ServerProcess
+from office.pages.routes import ROLES
 from services.calls.access import PAGES
 from services.calls.caller import bearer
 from tests.support.http_streams import first_code
@@ -119,7 +120,7 @@ async def test_a_server_that_others_reach_shows_nothing_without_a_token(postgres
             async with http.get(f"http://127.0.0.1:{port}/{path}", headers=dict(headers)) as page:
                 return page.status
 
-        pages = [path for path in PAGES if "{" not in path and not path.startswith("session")]
+        pages = [path for path in (*PAGES, *ROLES) if "{" not in path and not path.startswith("session")]
         assert {path for path in pages if await status(path) != 401} == {"healthz", "readyz", "live/map", "track/job"}
         base = f"http://127.0.0.1:{server.http_port}"
         assert await first_code(http, f"{base}/api/PageService/WatchPublicOverview?market=a", {}) == "unauthenticated"

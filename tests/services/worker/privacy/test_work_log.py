@@ -54,7 +54,7 @@ async def answers_of(pool: asyncpg.Pool, log: list[events_pb.Event]) -> list[Ans
 
     try:
         clock.wait(10)
-        service = TransparencyService(host.runtime, host.readings, host.audit, None, None, "")
+        service = TransparencyService(host.runtime, host.readings, host.audit, None, None)
         answers = []
         for courier_id in list(host.measures.records.couriers):
             request = transparency_pb.GetMyMeasuresRequest(courier_id=courier_id)

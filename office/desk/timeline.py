@@ -1,0 +1,43 @@
+"""The history of a job or courier, as sentences."""
+
+from __future__ import annotations
+
+import asyncio
+
+from dispatcher.core.errors import NotFound
+from dispatcher.explain.narrator import Narrator
+from dispatcher.explain.timeline.entries import build_timeline_entry
+from dispatcher.log import lookups
+from dispatcher.log.store import FROM_THE_END
+from gig.v1 import operations_lists_pb2 as lists_pb
+from services.calls.call import Call
+from services.worker.host.market_runtime import MarketRuntime
+from services.worker.methods.language import load_language
+from services.worker.methods.page_tokens import DEFAULT_PAGE_SIZE, decode_number, encode_token
+
+# The number of events to describe before yielding to the event loop. Each takes about 50 µs.
+TIMELINE_BATCH_SIZE = 20
+
+
+async def get_timeline(runtime: MarketRuntime, call: Call[lists_pb.GetTimelineRequest]) -> lists_pb.GetTimelineResponse:
+    """Return a page of a job's or courier's timeline, newest first. Raise NotFound if the ID is unknown."""
+    request = call.request
+    language = await load_language(call)
+    before = decode_number(request.page_token, default=FROM_THE_END)
+    size = request.page_size or DEFAULT_PAGE_SIZE
+    subject = request.job_id or request.courier_id
+    of_job = bool(request.job_id)
+
+    pool = await runtime.wait_for_projections()
+    events = await lookups.fetch_history(pool, runtime.market_id, subject, before, size + 1, of_job=of_job)
+    if not events and not request.page_token:
+        raise NotFound("job", subject) if of_job else NotFound("courier", subject)
+
+    next_token = encode_token(events[size - 1].sequence) if len(events) > size else ""
+    response = lists_pb.GetTimelineResponse(next_page_token=next_token)
+    narrator = Narrator(runtime.market, language, await runtime.fetch_job(subject) if of_job else None)
+    for number, event in enumerate(events[:size], start=1):
+        response.entries.append(build_timeline_entry(event, narrator))
+        if number % TIMELINE_BATCH_SIZE == 0:
+            await asyncio.sleep(0)
+    return response
