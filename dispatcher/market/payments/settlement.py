@@ -66,57 +66,81 @@ def settle(state: MarketState, drafts: Drafts, now_us: int) -> None:
     if state.phones is None:
         return
 
-    events = list(drafts.events)
-    by_operator = any(event.HasField("operator_acted") for event in events)
-    odometers: dict[str, Odometer] = {}  # one decision can end several of a courier's jobs
-
-    def get_odometer(courier_id: str) -> Odometer:
-        if courier_id not in odometers:
-            odometers[courier_id] = Odometer(state, courier_id, now_us)
-        return odometers[courier_id]
-
-    cash_fare = 0  # the part of the fare paid in cash, according to this decision's report
-    for event in events:
-        hold = None
+    decision = _Decision(state, list(drafts.events), now_us)
+    for event in decision.events:
         body = getattr(event, event.WhichOneof("body") or "")
-        match body:
-            case events_pb.CashReported():
-                transfers = body.postings.transfers
-                cash_fare += sum(transfer.minor_units for transfer in transfers if transfer.account == journal.CLIENT)
-            case events_pb.JobPickedUp():
-                _record_stop(state, body, get_odometer(body.courier_id), PICKUP_ID, now_us)
-            case events_pb.StopReported() if body.step in ENDS_STOP:
-                _record_stop(state, body, get_odometer(body.courier_id), body.stop, now_us)
-            case events_pb.JobReleased() if body.postings.legs:
-                hold = _settle_postponement(state, body, get_odometer(body.courier_id), now_us)
-            case events_pb.JobReleased():
-                trail = JobTrail(state, state.jobs[body.job_id], get_odometer(body.courier_id), now_us)
-                body.unproven_basis_points = _to_unproven_basis_points(trail.assess())
-                body.odometer.CopyFrom(get_odometer(body.courier_id).reading)
-            case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
-                if body.occurred.by_operator:  # by recording the job's end, an operator vouches for the whole trip
-                    metered_jobs = (other.stop_changed.job for other in events if other.HasField("stop_changed"))
-                    job = next(metered_jobs, state.jobs[body.job_id])
-                    bill = _Bill.from_event(job, body)
-                    _check_final_fare(bill, job, Finding(1.0), cash_fare)
-                    hold = bill.hold
-                else:
-                    odometer = get_odometer(body.courier_id)
-                    hold = _settle_job(state, body, odometer, now_us, cash_fare, by_operator=by_operator)
-            case events_pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
-                lines = journal.build_expense_lines([body.expense])
-                fact = transparency_pb.ImplausibleFact(check=transparency_pb.PLAUSIBILITY_CHECK_LATE_EXPENSE)
-                hold = Hold(body.courier_id, state.jobs[body.job_id], pay=lines, charges=lines, facts=[fact])
-            case events_pb.ReservationEnded() if not by_operator:
-                hold = _settle_reservation(state, body)
-            case events_pb.CourierOffline():
-                if body.top_up.minor_units or floors.ONLINE in state.job_rules.period_counts:
-                    hold = _settle_shift(state, body, now_us)
-            case events_pb.PeriodSettled() if body.top_up.minor_units:
-                hold = _settle_period(state, body, get_odometer(body.courier_id), now_us)
-
+        decision.record_evidence(body)
+        hold = decision.find_hold(body)
         if hold is not None and (hold.pay or hold.charges):
             draft_hold(state, hold, body.postings, now_us, drafts)
+
+
+class _Decision:
+    """The events of one decision, and the evidence that they share."""
+
+    def __init__(self, state: MarketState, events: list[events_pb.Event], now_us: int) -> None:
+        self.events = events
+        self._state = state
+        self._now_us = now_us
+        self._by_operator = any(event.HasField("operator_acted") for event in events)
+        self._odometers: dict[str, Odometer] = {}  # one decision can end several of a courier's jobs
+        self._cash_fare = 0  # the part of the fare paid in cash, according to this decision's report
+
+    def record_evidence(self, body: object) -> None:
+        """Record what an event that pays nothing reveals: cash taken, a stop served or a job given up."""
+        state = self._state
+        match body:
+            case events_pb.CashReported():
+                transfers = (transfer for transfer in body.postings.transfers if transfer.account == journal.CLIENT)
+                self._cash_fare += sum(transfer.minor_units for transfer in transfers)
+            case events_pb.JobPickedUp():
+                _record_stop(state, body, self._get_odometer(body.courier_id), PICKUP_ID, self._now_us)
+            case events_pb.StopReported() if body.step in ENDS_STOP:
+                _record_stop(state, body, self._get_odometer(body.courier_id), body.stop, self._now_us)
+            case events_pb.JobReleased() if not body.postings.legs:
+                odometer = self._get_odometer(body.courier_id)
+                trail = JobTrail(state, state.jobs[body.job_id], odometer, self._now_us)
+                body.unproven_basis_points = _to_unproven_basis_points(trail.assess())
+                body.odometer.CopyFrom(odometer.reading)
+
+    def find_hold(self, body: object) -> Hold | None:
+        """Return the amounts to hold from an event's payments, or None if it needs no evidence."""
+        state = self._state
+        match body:
+            case events_pb.JobReleased() if body.postings.legs:
+                return _settle_postponement(state, body, self._get_odometer(body.courier_id), self._now_us)
+            case events_pb.JobCompleted() | events_pb.JobFailed() | events_pb.JobCancelled() if body.courier_id:
+                return self._settle_ending(body)
+            case events_pb.ExpenseAdded() if state.jobs[body.job_id].holds_expenses:
+                return _hold_late_expense(state, body)
+            case events_pb.ReservationEnded() if not self._by_operator:
+                return _settle_reservation(state, body)
+            case events_pb.CourierOffline() if (
+                body.top_up.minor_units or floors.ONLINE in state.job_rules.period_counts
+            ):
+                return _settle_shift(state, body, self._now_us)
+            case events_pb.PeriodSettled() if body.top_up.minor_units:
+                return _settle_period(state, body, self._get_odometer(body.courier_id), self._now_us)
+        return None
+
+    def _settle_ending(self, body: JobEnding) -> Hold:
+        if not body.occurred.by_operator:
+            odometer = self._get_odometer(body.courier_id)
+            return _settle_job(
+                self._state, body, odometer, self._now_us, self._cash_fare, by_operator=self._by_operator
+            )
+
+        # By recording the job's end, an operator vouches for the whole trip, so only the taximeter is checked.
+        metered_jobs = (event.stop_changed.job for event in self.events if event.HasField("stop_changed"))
+        job = next(metered_jobs, self._state.jobs[body.job_id])
+        bill = _Bill.from_event(job, body)
+        _check_final_fare(bill, job, Finding(1.0), self._cash_fare)
+        return bill.hold
+
+    def _get_odometer(self, courier_id: str) -> Odometer:
+        if courier_id not in self._odometers:
+            self._odometers[courier_id] = Odometer(self._state, courier_id, self._now_us)
+        return self._odometers[courier_id]
 
 
 # --- Jobs
@@ -418,6 +442,12 @@ def _waited_for_windows(job: job_pb.Job, last_us: int) -> bool:
 def holds_expenses(body: JobEnding) -> bool:
     """Return whether the expenses of the job that this event ends are held, including any added later."""
     return body.unproven_basis_points > (1 - MIN_SHARE_FOR_EXPENSES) * BASIS_POINTS
+
+
+def _hold_late_expense(state: MarketState, body: events_pb.ExpenseAdded) -> Hold:
+    lines = journal.build_expense_lines([body.expense])
+    fact = transparency_pb.ImplausibleFact(check=transparency_pb.PLAUSIBILITY_CHECK_LATE_EXPENSE)
+    return Hold(body.courier_id, state.jobs[body.job_id], pay=lines, charges=lines, facts=[fact])
 
 
 def _settle_reservation(state: MarketState, body: events_pb.ReservationEnded) -> Hold:
