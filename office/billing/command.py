@@ -25,7 +25,7 @@ from gig.v1.operations_service_pb2 import ReverseEntryRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
-from services.cli.operate import finding
+from services.cli.operate import lookups
 from services.cli.output import print_table
 
 month_app = typer.Typer(help="Show, export or settle monthly balances.", no_args_is_help=True)
@@ -80,7 +80,7 @@ def show(server: RunningServer, month: Month = "", person: Person = "", as_json:
         zone = client.time_zone()
 
     if as_json:
-        print(json.dumps(finding.to_dict(response)))
+        print(json.dumps(lookups.to_dict(response)))
         return
 
     if response.wages:

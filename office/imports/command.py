@@ -28,8 +28,8 @@ from office.imports.orders import ParseContext, parse_job_spec
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, USAGE, fail
-from services.cli.operate import finding
-from services.cli.operate.finding import format_place, format_price, parse_place
+from services.cli.operate import lookups
+from services.cli.operate.lookups import format_place, format_price, parse_place
 from services.cli.output import print_table, show_progress
 
 Client = Annotated[str, typer.Option(help="ID of the paying client.", show_default=False)]
@@ -81,7 +81,7 @@ def place(
         zone = operator.time_zone()
         context = ParseContext(zone, policy.currency_code, timestamp_us(operator.market().time))
         try:
-            job_kind = finding.parse_enum_option(types_pb.JobKind, "--kind", kind) or get_default_kind(policy)
+            job_kind = lookups.parse_enum_option(types_pb.JobKind, "--kind", kind) or get_default_kind(policy)
             spec = parse_job_spec(cells, job_kind, context)
         except InvalidField as error:
             fail(f"{_get_option_name(error.field)}: {error.description}", USAGE)
@@ -104,7 +104,7 @@ def place(
             fail("; ".join(errors) or error.message, USAGE)
 
     if as_json:
-        finding.print_json("quotes" if preview else "jobs", [result])
+        lookups.print_json("quotes" if preview else "jobs", [result])
     elif isinstance(result, job_service_pb.Quote):
         typer.echo(f"The job would cost {format_price(result.fare.total)}.")
     else:
@@ -160,7 +160,7 @@ def import_jobs(
         preview=preview,
         apply_changes=apply_changes,
         repeat_orders=repeat,
-        kind=finding.parse_enum_option(types_pb.JobKind, "--kind", kind),
+        kind=lookups.parse_enum_option(types_pb.JobKind, "--kind", kind),
     )
     for mapping in column or ():
         heading, _, key = mapping.rpartition("=")
@@ -188,7 +188,7 @@ def import_jobs(
             fail("; ".join(f"{names.get(path, path)}: {text}" for path, text in error.fields.items()), USAGE)
 
     if as_json:
-        finding.print_json("rows", response.rows, ignored_columns=list(response.ignored_columns))
+        lookups.print_json("rows", response.rows, ignored_columns=list(response.ignored_columns))
     else:
         _print_import(response, zone)
 

@@ -7,7 +7,7 @@ from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copy_message, value_name
 from dispatcher.core.times import SECOND, tap_us, timestamp, timestamp_us
 from dispatcher.languages.reasons import format_reason
-from dispatcher.market.couriers import taps
+from dispatcher.market.couriers import late_clocking
 from dispatcher.market.couriers.shifts import (
     COURIER_KEEPS,
     NOBODY_KEEPS,
@@ -18,7 +18,7 @@ from dispatcher.market.couriers.shifts import (
 )
 from dispatcher.market.job_model.parameters import MAX_SHIFT_US
 from dispatcher.market.reservations.decide import answer_ahead
-from dispatcher.market.rounds.assigned import check_reason
+from dispatcher.market.rounds.hourly_assignment import check_reason
 from dispatcher.market.rounds.offers import accept, build_answer, build_withdrawal, get_other_offers, with_plan
 from dispatcher.market.rounds.plan_checks import find_withdrawal_reason, has_basis_changed, replan_offer
 from dispatcher.market.shared.job_checks import check_at_most
@@ -78,8 +78,8 @@ def go_online(state: MarketState, request: GoOnlineRequest, context: Context) ->
     if online.HasField("destination"):
         event.destination.CopyFrom(online.destination)
     event.may_reorder = online.may_reorder
-    if event.hourly_wage and (tap := taps.read_tap(request.courier_id, online, context)):
-        start_us = taps.find_start_tap_us(state.couriers.get(request.courier_id), tap, context.now_us)
+    if event.hourly_wage and (tap := late_clocking.read_tap(request.courier_id, online, context)):
+        start_us = late_clocking.find_start_tap_us(state.couriers.get(request.courier_id), tap, context.now_us)
         event.tap_time.CopyFrom(timestamp(start_us))
 
     begin_shift(state, event, context)
@@ -92,18 +92,20 @@ def go_offline(state: MarketState, request: GoOfflineRequest, context: Context) 
     offline = request.offline
     now_us = context.now_us
     courier = state.courier(request.courier_id)
-    tap = taps.read_tap(request.courier_id, offline, context)
-    if courier.state == OFFLINE and tap and taps.revise_shift(state, courier, tap, context):
+    tap = late_clocking.read_tap(request.courier_id, offline, context)
+    if courier.state == OFFLINE and tap and late_clocking.revise_shift(state, courier, tap, context):
         return request.courier_id
 
     get_working_courier(state, request.courier_id, offline.goods_keeper)
     release_work(state, courier, WENT_OFFLINE, job_pb.FAULT_COURIER, context)
-    if tap is None or not taps.is_in_shift(courier, tap, now_us):
+    if tap is None or not late_clocking.is_in_shift(courier, tap, now_us):
         close_shift(state, courier, offline.reason, now_us, context, offline.goods_keeper)
         return request.courier_id
 
     counted_us = state.clocks[request.courier_id].counted_until_us
-    at_us = taps.count_tap(tap, get_last_work_s(courier) * SECOND if courier.hourly_wage else counted_us, now_us)
+    at_us = late_clocking.count_tap(
+        tap, get_last_work_s(courier) * SECOND if courier.hourly_wage else counted_us, now_us
+    )
     close_shift(state, courier, offline.reason, at_us, context, keeper=offline.goods_keeper, tap_us=tap_us(tap, now_us))
     context.set_occurred(tap)
     return request.courier_id
@@ -153,7 +155,9 @@ def set_break(state: MarketState, request: courier_pb.SetBreakRequest, context: 
             context.add(offer_answered=build_withdrawal(state.offers.open[courier.offer_id], why))
         leave_zone_queues(state, courier.courier_id, "went offline", context)
 
-    taps.draft_break(courier, taps.read_tap(courier.courier_id, request, context), context, on_break=request.on_break)
+    late_clocking.draft_break(
+        courier, late_clocking.read_tap(courier.courier_id, request, context), context, on_break=request.on_break
+    )
     return courier.courier_id
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from dispatcher.core.times import SECOND, duration_us, timestamp_us
 from dispatcher.ledger import journal, wages
-from dispatcher.market.couriers.taps import build_ended_shift
+from dispatcher.market.couriers.late_clocking import build_ended_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import SILENT, build_release_event
 from dispatcher.market.reservations.decide import end_confirmed

@@ -20,7 +20,7 @@ from dispatcher.core.time_zones import read_zone_rules
 from dispatcher.core.times import duration
 from dispatcher.languages import ENGLISH, Language
 from dispatcher.market.couriers import decide as couriers
-from dispatcher.market.engine import apply, deadline_decisions, renaming, snapshot
+from dispatcher.market.engine import apply, deadline_decisions, pseudonymisation, snapshot
 from dispatcher.market.forecasts import advice
 from dispatcher.market.jobs import resumption
 from dispatcher.market.operations import late_reports, policy_and_zones, steps
@@ -448,7 +448,7 @@ class Market:
 
     def rename_person(self, erased: Erased, touched: TouchedRecords) -> None:
         """Replace an erased person's ID with their pseudonym, to match the rewritten log."""
-        renaming.rename_person(self.state, erased, touched)
+        pseudonymisation.rename_person(self.state, erased, touched)
 
     def continue_as(self, other: Market) -> None:
         """Adopt the state of another copy of this market, which must be at the same sequence number."""

@@ -22,7 +22,7 @@ from dispatcher.market.couriers.shifts import is_forgotten
 from dispatcher.market.engine.market import Market
 from dispatcher.market.job_model.stops import NEVER
 from dispatcher.market.rounds.bookings import PLAN_HORIZON_US, has_plan_changed
-from dispatcher.market.rounds.obstacles import find_obstacles
+from dispatcher.market.rounds.precheck import find_obstacles
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.shared.queue_rules import skip_absent_couriers
 from dispatcher.market.state.deadlines import Due

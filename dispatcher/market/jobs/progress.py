@@ -9,7 +9,7 @@ from dispatcher.core.errors import InvalidField, NotFound, NotYours, WrongState
 from dispatcher.core.messages import copy_message
 from dispatcher.core.times import SECOND, duration, duration_us, timestamp, timestamp_us
 from dispatcher.ledger import journal
-from dispatcher.market.changes.call_offs import call_off
+from dispatcher.market.changes.cancel_after_pickup import call_off
 from dispatcher.market.changes.cancellation_fees import build_cancellation_postings
 from dispatcher.market.changes.follow_ups import (
     choose_follow_up,
@@ -18,8 +18,8 @@ from dispatcher.market.changes.follow_ups import (
     may_follow_up,
     price_without_follow_ups,
 )
+from dispatcher.market.couriers.late_clocking import draft_break
 from dispatcher.market.couriers.shifts import end_closing_shift
-from dispatcher.market.couriers.taps import draft_break
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.cash import takes_cash
 from dispatcher.market.job_model.lifecycle import FOLLOW_UP_STEPS, PROGRESS_STEPS, Step, build_release_event, next_state
@@ -65,7 +65,7 @@ from dispatcher.market.payments.evidence import confirm_arrival, measure_pickup_
 from dispatcher.market.payments.odometer import build_reach, get_trail
 from dispatcher.market.payments.tips_and_expenses import draft_cash_tip
 from dispatcher.market.payments.waiting import compute_paid_wait_us, get_client_wait_start_us, get_pickup_wait_tariff
-from dispatcher.market.rounds.assigned import check_reason
+from dispatcher.market.rounds.hourly_assignment import check_reason
 from dispatcher.market.shared.job_checks import check_open, get_held_job
 from dispatcher.market.shared.plausibility import find_implausible_facts, find_implausible_return, flag_progress
 from dispatcher.market.state.drafts import Drafts

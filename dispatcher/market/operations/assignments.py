@@ -21,7 +21,7 @@ from dispatcher.market.job_model.lifecycle import Step, build_release_event, nex
 from dispatcher.market.job_model.stops import FIRST, to_point, to_stop_key
 from dispatcher.market.jobs.decide import place_again
 from dispatcher.market.reservations.steps import check_courier, pin_to_courier, take_reservation
-from dispatcher.market.rounds.assigned import mark_if_assigned
+from dispatcher.market.rounds.hourly_assignment import mark_if_assigned
 from dispatcher.market.rounds.offers import (
     accept,
     build_withdrawal,

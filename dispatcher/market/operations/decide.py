@@ -6,7 +6,7 @@ from dispatcher.core import money
 from dispatcher.core.errors import InvalidField, NotFound, WrongState
 from dispatcher.core.times import DAY_US, timestamp_us
 from dispatcher.ledger import journal
-from dispatcher.market.changes.call_offs import call_off
+from dispatcher.market.changes.cancel_after_pickup import call_off
 from dispatcher.market.couriers.shifts import end_closing_shift
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.lifecycle import Step, next_state

@@ -14,9 +14,9 @@ from dispatcher.core.plugins import Plugin
 from dispatcher.core.times import SECOND, duration_us, timestamp
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import to_stop_key
-from dispatcher.market.rounds.assigned import to_proposal
 from dispatcher.market.rounds.bookings import Fleet, build_bookings, list_bookings, record_plan
 from dispatcher.market.rounds.filter_counts import count_removed_by_filter, to_filter_counts
+from dispatcher.market.rounds.hourly_assignment import to_proposal
 from dispatcher.market.rounds.offers import (
     accept,
     build_pickup_query,

@@ -17,18 +17,18 @@ from dispatcher.market.job_model.cash import list_cash_due
 from dispatcher.market.job_model.loads import compute_max_load
 from dispatcher.market.job_model.schedule import schedule
 from dispatcher.market.job_model.stops import FIRST, PARCEL, get_open_stop_keys, has_ready_time, to_plan_stop
-from dispatcher.market.rounds.assigned import mark_if_assigned
 from dispatcher.market.rounds.filter_counts import count_removed_by_filter, find_binding_filter, to_filter_counts
+from dispatcher.market.rounds.hourly_assignment import mark_if_assigned
 from dispatcher.market.rounds.problem import Round
 from dispatcher.market.shared.interventions import OperatorRequest, record_intervention
 from dispatcher.market.shared.queue_rules import leave_zone_queues
 from dispatcher.market.state.drafts import Drafts
 from dispatcher.market.state.market import MarketState
 from dispatcher.market.state.zone_queue import TOOK_JOB
+from dispatcher.market.travel.approximate_places import fill_rough_place
 from dispatcher.market.travel.etas import fill_accepted_times
 from dispatcher.market.travel.plans import count_urgent_jobs, route_metres
 from dispatcher.market.travel.roads import courier_legs_us, find_routed_pickup
-from dispatcher.market.travel.rough_places import fill_rough_place
 from dispatcher.market.travel.speeds import get_road_profile
 from dispatcher.pricing.prices import sum_surge
 from dispatcher.pricing.tariffs import saturate

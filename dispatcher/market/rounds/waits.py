@@ -11,9 +11,9 @@ from dispatcher.core.times import SECOND, timestamp, timestamp_us
 from dispatcher.languages import N_, Language
 from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.stops import NEVER, format_stop_name
-from dispatcher.market.rounds.assigned import iter_open_proposals
 from dispatcher.market.rounds.bookings import belongs_to_plan
 from dispatcher.market.rounds.filter_counts import count_removed_by_filter, to_filter_counts
+from dispatcher.market.rounds.hourly_assignment import iter_open_proposals
 from dispatcher.market.rounds.problem import (
     build_problem,
     delay_overdue_couriers,

@@ -15,7 +15,7 @@ from dispatcher.market.job_model import lifecycle
 from dispatcher.market.job_model.orders import get_spec_path
 from dispatcher.market.jobs import decide as jobs
 from dispatcher.market.reservations.steps import pin_series_job
-from dispatcher.market.series.agenda import Agenda
+from dispatcher.market.series.occurrences import Agenda
 from dispatcher.market.series.recurrence import RULE_FIELD, get_booked_time
 from dispatcher.market.shared.client_limits import get_client_limits
 from dispatcher.market.shared.job_checks import PAST_PICKUP_US

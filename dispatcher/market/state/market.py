@@ -32,7 +32,7 @@ from dispatcher.market.state.devices import Access
 from dispatcher.market.state.feature import FeatureState
 from dispatcher.market.state.incidents import Incidents
 from dispatcher.market.state.jobs import Patience
-from dispatcher.market.state.learned import Learned
+from dispatcher.market.state.learned_models import Learned
 from dispatcher.market.state.offers import Offers
 from dispatcher.market.state.outages import Outages
 from dispatcher.market.state.payments import Payments

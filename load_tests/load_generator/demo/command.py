@@ -27,8 +27,8 @@ from load_tests.load_generator.demo.demonstration import (
     DemoResult,
     DemoSettings,
 )
-from load_tests.load_generator.demo.evening import describe_pay_cut, measure_evening
 from load_tests.load_generator.demo.screen import Screen, print_summary, summarise_demo
+from load_tests.load_generator.demo.summary import describe_pay_cut, measure_evening
 from load_tests.load_generator.people.clock import PacedClock, adapt_policy_to_speed
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, prepare_city_flags
 from load_tests.traces.manhattan_data import find_data_folder

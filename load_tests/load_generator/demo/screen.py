@@ -24,7 +24,7 @@ from gig.v1 import oversight_service_pb2 as oversight_pb
 from gig.v1 import types_pb2 as types_pb
 from load_tests.cities.city import City
 from load_tests.load_generator.demo.demonstration import Delay, Demonstration, DemoResult, DemoSettings
-from load_tests.load_generator.demo.evening import describe_evening, summarise_evening
+from load_tests.load_generator.demo.summary import describe_evening, summarise_evening
 from load_tests.load_generator.people.audit import LIVE_STATES, to_state_counts
 from load_tests.load_generator.people.clock import PacedClock
 from load_tests.load_generator.people.tokens import Wallet

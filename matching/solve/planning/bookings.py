@@ -20,8 +20,8 @@ from matching.filters.evaluation import CapableCouriers, PairCheck
 from matching.filters.registry import FILTER_COLUMNS
 from matching.problem import MISSING, Bookings, Couriers, Problem
 from matching.solve.assignment import BookedPlan
+from matching.solve.planning.itineraries import MAX_DETOUR_S, Run, Times, Timetable
 from matching.solve.planning.routes import SAME_PLACE_S, to_point_order
-from matching.solve.planning.runs import MAX_DETOUR_S, Run, Times, Timetable
 from matching.solve.planning.shipments import improve_runs
 
 # Interval between rounds when only scheduled jobs are waiting, and between searches while the plan is improving.

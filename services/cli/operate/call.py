@@ -22,7 +22,7 @@ from services.calls.json_requests import NotJson, parse
 from services.calls.methods import METHOD_TABLE, Method
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
-from services.cli.operate.finding import to_dict
+from services.cli.operate.lookups import to_dict
 
 Name = Annotated[
     str,

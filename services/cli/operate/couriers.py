@@ -21,8 +21,8 @@ from gig.v1 import types_pb2 as types_pb
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
-from services.cli.operate import finding
-from services.cli.operate.finding import describe_reservation_and_change
+from services.cli.operate import lookups
+from services.cli.operate.lookups import describe_reservation_and_change
 from services.cli.output import print_table
 
 courier_app = typer.Typer(help="Find and admit couriers.", no_args_is_help=True)
@@ -40,15 +40,15 @@ CourierId = Annotated[str, typer.Argument(metavar="COURIER", help="Courier ID.")
 @with_server
 def list_couriers(
     server: RunningServer,
-    text: finding.Text = "",
+    text: lookups.Text = "",
     state: States = None,
-    zone: finding.Zone = "",
-    limit: finding.Limit = 50,
+    zone: lookups.Zone = "",
+    limit: lookups.Limit = 50,
     as_json: options.Json = False,
 ) -> None:
     """List online couriers, starting with the most recent shift. A search also finds offline couriers."""
     courier_filter = lists_pb.CourierFilter(
-        states=[finding.parse_enum_option(courier_pb.CourierState, "--state", name) for name in state or ()],
+        states=[lookups.parse_enum_option(courier_pb.CourierState, "--state", name) for name in state or ()],
         zone=zone,
         text=text,
     )
@@ -57,7 +57,7 @@ def list_couriers(
         couriers = list(islice(client.find_couriers(courier_filter), limit))
 
     if as_json:
-        finding.print_json("couriers", couriers)
+        lookups.print_json("couriers", couriers)
         return
 
     table = Table(Column("courier", no_wrap=True), "state", "vehicle", "online since", "last position", "app", "jobs")
@@ -90,7 +90,7 @@ def list_couriers(
 def show_courier(
     courier_id: CourierId,
     server: RunningServer,
-    limit: finding.Limit = 100,
+    limit: lookups.Limit = 100,
     as_json: options.Json = False,
 ) -> None:
     """Show a courier's history, including when and why each change was made and who made it."""
@@ -102,11 +102,11 @@ def show_courier(
         jobs = [*response.jobs, *response.reserved_jobs, *offered_jobs]
 
         if as_json:
-            finding.print_json(
+            lookups.print_json(
                 "history",
                 islice(history, limit),
-                courier=finding.to_dict(courier),
-                jobs=[finding.to_dict(job) for job in jobs],
+                courier=lookups.to_dict(courier),
+                jobs=[lookups.to_dict(job) for job in jobs],
             )
             return
 
@@ -115,7 +115,7 @@ def show_courier(
         for job in jobs:
             for sentence in describe_reservation_and_change(job, time_zone):
                 typer.echo(sentence)
-        finding.print_history(history, limit, time_zone)
+        lookups.print_history(history, limit, time_zone)
 
 
 # --- Admission

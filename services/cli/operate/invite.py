@@ -16,7 +16,7 @@ from gig.v1.people_service_pb2 import SetProfileRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import USAGE, fail
-from services.cli.operate import finding
+from services.cli.operate import lookups
 
 PersonId = Annotated[str, typer.Argument(metavar="ID", help="ID of the person to invite.", show_default=False)]
 Name = Annotated[str | None, typer.Option(help="The name that other people see.", metavar="TEXT", show_default=False)]
@@ -54,7 +54,7 @@ def invite(
         image.save(str(qr), scale=8, light="white")
 
     if as_json:
-        print(json.dumps(finding.to_dict(response)))
+        print(json.dumps(lookups.to_dict(response)))
         return
 
     if qr is None:

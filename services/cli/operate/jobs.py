@@ -35,8 +35,8 @@ from gig.v1 import transparency_service_pb2 as transparency_pb
 from services.cli import options
 from services.cli.connection import RunningServer, to_command_terms, with_server
 from services.cli.failures import USAGE, fail, report_violations, warn
-from services.cli.operate import finding
-from services.cli.operate.finding import describe_reservation_and_change
+from services.cli.operate import lookups
+from services.cli.operate.lookups import describe_reservation_and_change
 from services.cli.output import print_table
 
 job_app = typer.Typer(help="Place, import, find, cancel or track jobs.", no_args_is_help=True)
@@ -53,18 +53,18 @@ JobId = Annotated[str, typer.Argument(metavar="JOB", help="Job number or ID.")]
 @with_server
 def list_jobs(
     server: RunningServer,
-    text: finding.Text = "",
+    text: lookups.Text = "",
     state: States = None,
-    zone: finding.Zone = "",
+    zone: lookups.Zone = "",
     courier: Annotated[str, typer.Option(help="Courier ID.", show_default=False)] = "",
     client: Annotated[str, typer.Option(help="Client ID.", show_default=False)] = "",
     late: Annotated[bool, typer.Option("--late", help="Only jobs that are later than promised.")] = False,
-    limit: finding.Limit = 50,
+    limit: lookups.Limit = 50,
     as_json: options.Json = False,
 ) -> None:
     """List or search jobs. Active jobs are listed first, in order of urgency, followed by finished jobs."""
     job_filter = lists_pb.JobFilter(
-        states=[finding.parse_enum_option(job_pb.JobState, "--state", name) for name in state or ()],
+        states=[lookups.parse_enum_option(job_pb.JobState, "--state", name) for name in state or ()],
         zone=zone,
         courier_id=courier,
         client_id=client,
@@ -79,7 +79,7 @@ def list_jobs(
         names = {courier_id: caller.profile(courier_id).display_name for courier_id in courier_ids}
 
     if as_json:
-        finding.print_json("jobs", jobs)
+        lookups.print_json("jobs", jobs)
         return
 
     table = Table(Column("job", no_wrap=True), "state", "placed", "late", "client", "courier", "from", "to")
@@ -91,8 +91,8 @@ def list_jobs(
             _format_lateness(job, now_us),
             job.client_name or job.client_id,
             names.get(job.courier_id) or job.courier_id,
-            finding.format_place(job.stops[FIRST].place),
-            finding.format_place(get_dropoff(job).place),
+            lookups.format_place(job.stops[FIRST].place),
+            lookups.format_place(get_dropoff(job).place),
         )
     print_table(table)
 
@@ -102,17 +102,17 @@ def list_jobs(
 def show_job(
     job_id: JobId,
     server: RunningServer,
-    limit: finding.Limit = 500,
+    limit: lookups.Limit = 500,
     as_json: options.Json = False,
 ) -> None:
     """Show a job's stops and history, including when and why each change was made and who made it."""
     with server.client() as caller:
-        job_id = finding.resolve_job_id(caller, job_id)
+        job_id = lookups.resolve_job_id(caller, job_id)
         job = caller.job(job_id)
         history = caller.history_of_job(job_id)
 
         if as_json:
-            finding.print_json("history", islice(history, limit), job=finding.to_dict(job))
+            lookups.print_json("history", islice(history, limit), job=lookups.to_dict(job))
             return
 
         time_zone = caller.time_zone()
@@ -129,7 +129,7 @@ def show_job(
             with suppress(WrongState):  # the job may have just been offered to a courier
                 typer.echo(caller.call(transparency_pb.ExplainWaitRequest(job_id=job_id)).sentence)
 
-        finding.print_history(history, limit, time_zone)
+        lookups.print_history(history, limit, time_zone)
 
 
 def _build_stops_table(job: job_pb.Job) -> Table:
@@ -140,7 +140,7 @@ def _build_stops_table(job: job_pb.Job) -> Table:
             format_choice(job_pb.StopPurpose, stop.purpose),
             format_choice(job_pb.StopState, stop.state),
             stop.details.contact_name,
-            finding.format_place(stop.place),
+            lookups.format_place(stop.place),
         )
     return table
 
@@ -214,8 +214,8 @@ def cancel(
     as_json: options.Json = False,
 ) -> None:
     """Cancel jobs in any state. After pickup, the courier is paid in full and the client pays for completed stops."""
-    at_fault = finding.parse_enum_option(job_pb.Fault, "--fault", fault)
-    states = [finding.parse_enum_option(job_pb.JobState, "--state", name) for name in state or ()]
+    at_fault = lookups.parse_enum_option(job_pb.Fault, "--fault", fault)
+    states = [lookups.parse_enum_option(job_pb.JobState, "--state", name) for name in state or ()]
     selection = operations_pb.JobSelection(
         states=states, courier_id=of_courier or None, zone=zone or None, text=text or None
     )
@@ -226,7 +226,7 @@ def cancel(
         response = caller.intervene(
             transparency_pb.INTERVENTION_KIND_CANCEL_JOB,
             reason,
-            job_ids=[finding.resolve_job_id(caller, name) for name in job_ids or ()],
+            job_ids=[lookups.resolve_job_id(caller, name) for name in job_ids or ()],
             selection=None if job_ids else selection,
             fault=at_fault,
             preview=preview,
@@ -263,4 +263,4 @@ def link(
 ) -> None:
     """Print a link that lets the recipient track and rate a job without signing in."""
     with server.client() as caller:
-        typer.echo(caller.tracking_link(finding.resolve_job_id(caller, job_id)))
+        typer.echo(caller.tracking_link(lookups.resolve_job_id(caller, job_id)))

@@ -33,7 +33,7 @@ from gig.v1.people_service_pb2 import GetProfileRequest
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, fail, warn
-from services.cli.operate.finding import to_dict
+from services.cli.operate.lookups import to_dict
 from services.cli.output import print_table
 from services.cli.policy_preview import print_preview
 

@@ -12,7 +12,7 @@ from gig.v1 import webhook_service_pb2 as webhook_pb
 from services.cli import options
 from services.cli.connection import RunningServer, with_server
 from services.cli.failures import FAILED, fail
-from services.cli.operate import finding
+from services.cli.operate import lookups
 from services.cli.output import print_table
 
 webhooks_app = typer.Typer(help="Deliver events to HTTP endpoints.", no_args_is_help=True)
@@ -54,7 +54,7 @@ def list_webhooks(server: RunningServer, as_json: options.Json = False) -> None:
         response = operator.call(webhook_pb.ListWebhooksRequest())
 
     if as_json:
-        print(json.dumps(finding.to_dict(response)))
+        print(json.dumps(lookups.to_dict(response)))
         return
 
     table = Table("webhook", "URL", "kinds", "state", "failure", "failed message")

@@ -15,9 +15,9 @@ from dispatcher.core.time_zones import to_local_day
 from dispatcher.core.times import duration, timestamp, timestamp_us
 from dispatcher.explain import sentences
 from dispatcher.explain.alerts import Alert
+from dispatcher.explain.itineraries import describe_misfits
 from dispatcher.explain.narrator import Narrator
 from dispatcher.explain.privacy import copy_offer_for_courier
-from dispatcher.explain.runs import describe_misfits
 from dispatcher.log import proof_files
 from dispatcher.market import Market, queries
 from dispatcher.market.rounds.plan_checks import Plan

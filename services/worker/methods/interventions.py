@@ -10,8 +10,8 @@ from dispatcher.core.commands import Command
 from dispatcher.core.errors import DispatchError, InvalidField, MarketUnavailable, NotFound, WrongState
 from dispatcher.core.times import timestamp_us
 from dispatcher.explain.effects import describe_effects
+from dispatcher.explain.itineraries import describe_misfits
 from dispatcher.explain.narrator import Narrator
-from dispatcher.explain.runs import describe_misfits
 from dispatcher.market import Market, queries
 from dispatcher.market.job_model.lifecycle import QUOTED, SCHEDULED, TERMINAL
 from dispatcher.market.job_model.stops import FIRST, get_route

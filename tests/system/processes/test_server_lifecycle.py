@@ -30,7 +30,7 @@ from dispatcher.measures.report import compute_reading
 from gig.v1 import courier_service_pb2_grpc as courier_rpc
 from gig.v1 import job_service_pb2 as job_service_pb
 from gig.v1 import job_service_pb2_grpc as job_rpc
-from load_tests.load_generator.demo.evening import describe_evening
+from load_tests.load_generator.demo.summary import describe_evening
 from load_tests.load_generator.processes.server import ServerFailed, ServerProcess, make_data_directory, running_server
 from services.cli.main import app
 from services.local.postgres import EmbeddedPostgres, EmbeddedPostgresError, find_postmaster_pid

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from dispatcher.core.times import DAY_US
 from dispatcher.measures.accumulators import on, ratio
-from dispatcher.measures.catalogue.governmentality.exits import LEFT_AFTER_US
+from dispatcher.measures.catalogue.governmentality.churn import LEFT_AFTER_US
 from dispatcher.measures.declaration import Family, Value, counter, measure, to_samples
 from dispatcher.measures.reading import Reading
 from dispatcher.measures.records.records import Records

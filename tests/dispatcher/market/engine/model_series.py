@@ -12,7 +12,7 @@ from hypothesis.stateful import invariant, rule
 from dispatcher.core.commands import Command
 from dispatcher.core.times import DAY_US, SECOND, timestamp, timestamp_us
 from dispatcher.market import queries
-from dispatcher.market.series.agenda import MAX_PICKUP_SHIFT_US
+from dispatcher.market.series.occurrences import MAX_PICKUP_SHIFT_US
 from dispatcher.market.state.series import next_placement_us
 from gig.v1 import series_pb2 as series_pb
 from gig.v1.series_pb2 import ChangeSeriesRequest, CreateSeriesRequest, EndSeriesRequest, SkipSeriesDateRequest

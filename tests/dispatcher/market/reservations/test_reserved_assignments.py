@@ -13,7 +13,7 @@ from dispatcher.market import Market, queries
 from gig.v1 import transparency_service_pb2 as transparency_pb
 from gig.v1.operations_service_pb2 import Assignment
 from gig.v1.oversight_service_pb2 import SetBlockRequest
-from services.cli.operate.finding import describe_reservation_and_change
+from services.cli.operate.lookups import describe_reservation_and_change
 from tests.support.kit import MarketHarness, intervention
 from tests.support.logs import violations
 from tests.support.market.scheduling import (

@@ -6,7 +6,7 @@ import pytest
 
 from dispatcher.core.commands import Command
 from dispatcher.core.times import DAY_US
-from dispatcher.measures.catalogue.governmentality.exits import exits
+from dispatcher.measures.catalogue.governmentality.churn import exits
 from dispatcher.measures.report import compute_reading
 from gig.v1.courier_service_pb2 import GoOfflineRequest
 from tests.support.kit import MarketHarness
