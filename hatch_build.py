@@ -40,7 +40,7 @@ def stub_arguments(plugin: str, out: Path) -> list[str]:
 
 
 def generate(out: Path) -> None:
-    """Write ``gig/v1/*_pb2.py``, its stubs and ``buf/validate`` below ``out``."""
+    """Write ``gig/v1/*_pb2.py``, their stubs, ``gig/v1/pb.py`` and ``buf/validate`` below ``out``."""
     import grpc_tools
     from google.rpc import status_pb2
     from grpc_tools import protoc
@@ -69,11 +69,19 @@ def generate(out: Path) -> None:
             if protoc.main(["protoc", *args]) != 0:
                 raise RuntimeError("protoc failed; its message stands above")
     (out / "gig/v1/py.typed").touch()
+    write_namespace(sources, out)
     # `gig contract export` makes the copy for clients from these.
     for source in sources:
         shutil.copy(ROOT / "proto" / source, out / source)
     comments = collect_comments((out / DESCRIPTORS).read_bytes())
     (out / "gig/v1/comments.json").write_text(json.dumps(comments, indent=1), encoding="utf-8")
+
+
+def write_namespace(sources: list[str], out: Path) -> None:
+    """Write ``gig.v1.pb``, which exports every message and enum. They share a protobuf package, so names are unique."""
+    imports = "".join(f"from gig.v1.{Path(source).stem}_pb2 import *\n" for source in sources)
+    docstring = '"""Every message and enum of the gig.v1 protobuf package."""\n\n'
+    (out / "gig/v1/pb.py").write_text(docstring + imports, encoding="utf-8")
 
 
 def collect_comments(descriptor_set: bytes) -> dict[str, str]:

@@ -8,60 +8,24 @@ from collections.abc import Mapping
 from google.protobuf.descriptor import MethodDescriptor, ServiceDescriptor
 
 from dispatcher.core.validation.structure import get_field_rules
-from gig.v1 import (
-    access_service_pb2 as access_pb,
-)
-from gig.v1 import (
-    courier_service_pb2 as courier_pb,
-)
-from gig.v1 import (
-    job_service_pb2 as job_service_pb,
-)
-from gig.v1 import (
-    log_service_pb2 as log_pb,
-)
-from gig.v1 import (
-    operations_service_pb2 as operations_pb,
-)
-from gig.v1 import (
-    oversight_service_pb2 as oversight_pb,
-)
-from gig.v1 import (
-    page_service_pb2 as page_pb,
-)
-from gig.v1 import (
-    pay_service_pb2 as pay_pb,
-)
-from gig.v1 import (
-    people_service_pb2 as people_pb,
-)
-from gig.v1 import (
-    rating_service_pb2 as rating_pb,
-)
-from gig.v1 import (
-    transparency_service_pb2 as transparency_pb,
-)
-from gig.v1 import (
-    webhook_service_pb2 as webhook_pb,
-)
+from gig.v1 import pb
 
 SERVICES: Mapping[str, ServiceDescriptor] = {
-    name: service
-    for module in (
-        job_service_pb,
-        courier_pb,
-        rating_pb,
-        pay_pb,
-        log_pb,
-        transparency_pb,
-        oversight_pb,
-        operations_pb,
-        access_pb,
-        people_pb,
-        page_pb,
-        webhook_pb,
+    name: pb.DESCRIPTOR.pool.FindServiceByName(f"gig.v1.{name}")
+    for name in (
+        "JobService",
+        "CourierService",
+        "RatingService",
+        "PayService",
+        "LogService",
+        "TransparencyService",
+        "OversightService",
+        "OperationsService",
+        "AccessService",
+        "PeopleService",
+        "PageService",
+        "WebhookService",
     )
-    for name, service in module.DESCRIPTOR.services_by_name.items()
 }
 
 
